@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 scripts/setup.sh --clients
-parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared queues flink kafkajs starved)
+parts=(clients examples librdkafka go-suites differential tools logins mirror streams shared queues flink kafkajs starved refusals)
 folder=$PWD/target/kafka
 logging=org.slf4j:slf4j-simple:1.7.36
 export DLOG_KAFKA_LONG=1
@@ -82,6 +82,11 @@ part_kafkajs() {
 part_starved() {
     scripts/fetch/kafka-broker.sh --jars >/dev/null
     scripts/test/interop.sh long_starved.py
+}
+
+part_refusals() {
+    DLOG_JAVA_CLIENTS=$(scripts/fetch/java-client.sh 4.4.0) DLOG_KAFKA_GO=$(scripts/fetch/kafka-go.sh) \
+        scripts/test/interop.sh long_refusals.py
 }
 
 part_shared() {

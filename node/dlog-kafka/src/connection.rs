@@ -63,7 +63,7 @@ pub struct Connection {
     session: Session,
     login: Login,
     age: Arc<Age>,
-    pace: Arc<Pace>,
+    pace: Pace,
     /// Whether the client has closed the connection. The requests that it sent before are still
     /// handled, without answers.
     is_closed: bool,
@@ -79,7 +79,7 @@ impl Connection {
             info,
             slot,
             age,
-            pace: Arc::default(),
+            pace: Pace::default(),
             session: Session::default(),
             login: Login::default(),
             is_closed: false,
@@ -320,17 +320,15 @@ impl Connection {
         if self.is_closed && dispatch::only_reads(request.key()) {
             return Ok(None);
         }
-        if !Pace::applies_to(request.key()) {
+        let Some(paced) = self.pace.begin(request.key(), Instant::now()).map(Arc::new) else {
             return self.dispatch(broker, request).await;
-        }
-        let arrived = Instant::now();
-        broker.pace = Some(Arc::clone(&self.pace));
+        };
+        broker.paced = Some(Arc::clone(&paced));
         let answer = Box::pin(self.dispatch(broker, request)).await?;
-        let hold = self.pace.hold(arrived, Instant::now());
-        // A held answer would delay those of later requests, so their arrival ends the hold.
-        if !hold.is_zero() && self.stream.buffer().is_empty() {
-            let _ = tokio::time::timeout(hold, self.stream.get_ref().tcp().peek(&mut [0])).await;
+        if let Some(due) = paced.answer_due() {
+            let _ = tokio::time::timeout_at(due, has_next_request(&self.stream)).await;
         }
+        self.pace.end(&paced, Instant::now());
         Ok(answer)
     }
 
@@ -372,6 +370,7 @@ impl Connection {
         // locked for a client that is gone would use up a delivery.
         let is_fetch = matches!(request.key(), ApiKey::Fetch | ApiKey::ShareFetch);
         let is_heavy = request.key() != ApiKey::ShareFetch && dispatch::is_heavy(&broker, &request);
+        let paced = broker.paced.clone();
         let session = &mut self.session;
         let work = async move {
             if !is_heavy {
@@ -385,10 +384,16 @@ impl Connection {
             answer
         };
         let work = std::pin::pin!(work);
+        let gone = async {
+            if has_next_request(&self.stream).await {
+                paced.inspect(|paced| paced.next_request.cancel());
+                std::future::pending().await
+            }
+        };
         tokio::select! {
             biased;
             answer = work => answer,
-            () = gone(&self.stream), if is_fetch => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
+            () = gone, if is_fetch => Err(Fault::Gone(io::ErrorKind::UnexpectedEof.into())),
         }
     }
 }
@@ -396,8 +401,12 @@ impl Connection {
 /// Returns once the client has closed its end. If the client has sent its next request already,
 /// that is noticed only after the answer.
 async fn gone(stream: &BufReader<Wire>) {
-    if !stream.buffer().is_empty() || matches!(stream.get_ref().tcp().peek(&mut [0]).await, Ok(1..))
-    {
+    if has_next_request(stream).await {
         std::future::pending().await
     }
+}
+
+/// Returns once the client has sent more, or has closed its end.
+async fn has_next_request(stream: &BufReader<Wire>) -> bool {
+    !stream.buffer().is_empty() || matches!(stream.get_ref().tcp().peek(&mut [0]).await, Ok(1..))
 }

@@ -86,6 +86,11 @@ pub async fn answer(
             None => topics.push(TopicAnswer { name: name.clone(), id, partitions: vec![answer] }),
         }
     });
+    if let Some(paced) = &broker.paced
+        && (bytes > 0 || !leaders.is_empty())
+    {
+        paced.note_served_part();
+    }
     let header = (broker.throttle_ms(Direction::Consume, bytes), fetch.id);
     if fetch.id != 0 {
         session.fetch = Some(fetch);

@@ -100,8 +100,8 @@ pub struct Broker {
     caller: Caller,
     /// The age of the request's connection, which sets this in its own clone.
     age: Arc<Age>,
-    /// The refusals of that connection, while it answers a request that may be held.
-    pace: Option<Arc<pace::Pace>>,
+    /// The request that it answers, if a refusal of that may be held.
+    paced: Option<Arc<pace::Paced>>,
 }
 
 impl Broker {
@@ -120,7 +120,7 @@ impl Broker {
         ));
         let share_sessions = queues::sessions::Sessions::default();
         Broker {
-            pace: None,
+            paced: None,
             caller: Caller::anonymous(context.auth()),
             context,
             closing,
@@ -204,9 +204,9 @@ impl Broker {
     fn count_error(&self, key: ApiKey, error: i16) {
         stats::count_error(&self.context().metrics().kafka, key, error);
         if error != 0
-            && let Some(pace) = &self.pace
+            && let Some(paced) = &self.paced
         {
-            pace.note_refusal();
+            paced.note_error();
         }
     }
 }

@@ -1,10 +1,12 @@
 //! [`Pace`]: slows down a client that repeats a refused request without a pause. Java's consumer
-//! does so while it waits to join, thousands of times a second, and each time asks other nodes.
+//! does so thousands of times a second, while it waits to join or can't fetch.
 
 use kafka_protocol::messages::ApiKey;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 /// Clients with a backoff wait longer than this.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -12,55 +14,83 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const FREE_REFUSALS: u32 = 3;
 const HOLD: Duration = Duration::from_millis(100);
 
-/// The refusals of one connection.
+/// The refusals of one connection, by the requests' keys.
 #[derive(Default)]
-pub(super) struct Pace(Mutex<State>);
+pub(super) struct Pace(BTreeMap<i16, Refusals>);
 
-#[derive(Default)]
-struct State {
-    is_refused: bool,
+struct Refusals {
     in_a_row: u32,
-    /// When the last refusal was sent.
-    sent: Option<Instant>,
+    last_sent: Instant,
+}
+
+/// One request whose refusal may be held.
+pub(super) struct Paced {
+    key: ApiKey,
+    arrived: Instant,
+    /// The refusals that it follows without a pause.
+    earlier: u32,
+    has_error: AtomicBool,
+    is_partly_served: AtomicBool,
+    /// Later answers wait for this one, so the next request ends the hold.
+    pub(super) next_request: CancellationToken,
 }
 
 impl Pace {
-    /// Whether an error refuses all of such a request. Others may have parts that were served.
-    pub(super) fn applies_to(key: ApiKey) -> bool {
-        matches!(
+    /// `None` for the requests that clients repeat only after a backoff.
+    pub(super) fn begin(&self, key: ApiKey, arrived: Instant) -> Option<Paced> {
+        let is_paced = matches!(
             key,
-            ApiKey::JoinGroup
+            ApiKey::Fetch
+                | ApiKey::JoinGroup
                 | ApiKey::SyncGroup
                 | ApiKey::Heartbeat
                 | ApiKey::ConsumerGroupHeartbeat
                 | ApiKey::ShareGroupHeartbeat
-        )
-    }
-
-    pub(super) fn note_refusal(&self) {
-        self.state().is_refused = true;
-    }
-
-    /// For how long to hold the answer to the request that has `arrived`, and is handled by `now`.
-    pub(super) fn hold(&self, arrived: Instant, now: Instant) -> Duration {
-        let mut state = self.state();
-        if !std::mem::take(&mut state.is_refused) {
-            *state = State::default();
-            return Duration::ZERO;
+        );
+        if !is_paced {
+            return None;
         }
-        let has_paused = state.sent.is_none_or(|sent| arrived >= sent + PAUSE_MIN);
-        state.in_a_row = if has_paused { 1 } else { state.in_a_row.saturating_add(1) };
-        let hold = if state.in_a_row > FREE_REFUSALS {
-            HOLD.saturating_sub(now - arrived)
-        } else {
-            Duration::ZERO
-        };
-        state.sent = Some(now + hold);
-        hold
+        let recent = self.0.get(&(key as i16)).filter(|last| arrived < last.last_sent + PAUSE_MIN);
+        Some(Paced {
+            key,
+            arrived,
+            earlier: recent.map_or(0, |last| last.in_a_row),
+            has_error: AtomicBool::new(false),
+            is_partly_served: AtomicBool::new(false),
+            next_request: CancellationToken::new(),
+        })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Call it when the answer is sent.
+    pub(super) fn end(&mut self, request: &Paced, now: Instant) {
+        if request.has_error.load(Ordering::Relaxed) {
+            let refusals = Refusals { in_a_row: request.earlier.saturating_add(1), last_sent: now };
+            self.0.insert(request.key as i16, refusals);
+        } else {
+            self.0.remove(&(request.key as i16));
+        }
+    }
+}
+
+impl Paced {
+    pub(super) fn note_error(&self) {
+        self.has_error.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn note_served_part(&self) {
+        self.is_partly_served.store(true, Ordering::Relaxed);
+    }
+
+    /// Until when a refusal would be held.
+    pub(super) fn hold_end(&self) -> Option<Instant> {
+        (self.earlier >= FREE_REFUSALS).then(|| self.arrived + HOLD)
+    }
+
+    /// Until when the finished answer is held.
+    pub(super) fn answer_due(&self) -> Option<Instant> {
+        let is_refused = self.has_error.load(Ordering::Relaxed)
+            && !self.is_partly_served.load(Ordering::Relaxed);
+        if is_refused { self.hold_end() } else { None }
     }
 }
 
@@ -68,24 +98,50 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// The holds of refused requests, each of which comes after this pause.
-    fn holds(pace: &Pace, now: &mut Instant, pauses_ms: &[u64]) -> Vec<u128> {
-        let hold = |pause: &u64| {
-            *now += Duration::from_millis(*pause);
-            pace.note_refusal();
-            let hold = pace.hold(*now, *now);
-            *now += hold;
-            hold.as_millis()
-        };
-        pauses_ms.iter().map(hold).collect()
+    struct Client {
+        pace: Pace,
+        now: Instant,
+    }
+
+    impl Client {
+        fn new() -> Client {
+            Client { pace: Pace::default(), now: Instant::now() }
+        }
+
+        /// Returns for how many milliseconds the answer is held.
+        fn ask(&mut self, key: ApiKey, pause_ms: u64, answer: impl Fn(&Paced)) -> u128 {
+            let arrived = self.now + Duration::from_millis(pause_ms);
+            let request = self.pace.begin(key, arrived).expect("it is paced");
+            answer(&request);
+            self.now = request.answer_due().unwrap_or(arrived);
+            self.pace.end(&request, self.now);
+            (self.now - arrived).as_millis()
+        }
+
+        fn refused<const N: usize>(&mut self, pauses_ms: [u64; N]) -> [u128; N] {
+            pauses_ms.map(|pause| self.ask(ApiKey::Fetch, pause, Paced::note_error))
+        }
     }
 
     #[test]
     fn only_a_client_that_repeats_without_a_pause_is_held() {
-        let (pace, mut now) = (Pace::default(), Instant::now());
-        assert_eq!(holds(&pace, &mut now, &[80; 6]), [0; 6]);
-        assert_eq!(holds(&pace, &mut now, &[1, 1, 1, 1, 80, 1]), [0, 0, 100, 100, 0, 0]);
-        assert_eq!(pace.hold(now, now), Duration::ZERO, "what is served is never held");
-        assert_eq!(holds(&pace, &mut now, &[1; 4]), [0, 0, 0, 100]);
+        let mut client = Client::new();
+        assert_eq!(client.refused([80; 6]), [0; 6]);
+        assert_eq!(client.refused([1, 1, 1, 1, 80, 1]), [0, 0, 100, 100, 0, 0]);
+        assert_eq!(client.ask(ApiKey::Fetch, 1, |_| ()), 0);
+        assert_eq!(client.refused([1; 4]), [0, 0, 0, 100]);
+    }
+
+    #[test]
+    fn what_is_served_is_never_held_and_hides_no_refusals() {
+        let mut client = Client::new();
+        client.refused([1; 3]);
+        assert_eq!(client.ask(ApiKey::Heartbeat, 1, |_| ()), 0);
+        let partly = |request: &Paced| {
+            request.note_error();
+            request.note_served_part();
+        };
+        assert_eq!(client.ask(ApiKey::Fetch, 1, partly), 0);
+        assert_eq!(client.refused([1]), [100]);
     }
 }

@@ -5,6 +5,7 @@
 //	client LIBRARY member TOPIC GROUP NAME=VALUE…
 //	client franz-go worker|default-worker TOPIC QUEUE NAME=VALUE…
 //	client franz-go faults TOPIC CLIENT PARTITIONS NAME=VALUE…
+//	client franz-go counted SERVERS TOPIC CLIENT…
 //
 // A member prints the partition and offset of each record, commits, and leaves when standard input ends.
 package main
@@ -106,8 +107,10 @@ func main() {
 		franz{given}.workByDefault(topic, words[0])
 	case "faults":
 		franz{given}.faults(topic, words[0], number(words[1]))
+	case "counted":
+		counted(os.Args[3], words[0], words[1:])
 	default:
-		log.Fatalf("unknown command %q: use write, read, member, worker or faults", verb)
+		log.Fatalf("unknown command %q: use write, read, member, worker, faults or counted", verb)
 	}
 }
 

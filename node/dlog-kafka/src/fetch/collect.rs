@@ -61,6 +61,9 @@ pub(super) async fn collect(
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
     let mut found = Found::default();
     let mut enough = bytes_min.max(1);
+    // A client that was just refused waits as usual, but briefly: another part may get records.
+    let mut hold_end = broker.paced.as_ref().and_then(|paced| paced.hold_end());
+    let mut is_held = false;
     loop {
         let next_check = (!matches!(replicas, Replicas::Leader)).then(|| parts.check_followers());
         for key in parts.take_changed() {
@@ -77,6 +80,8 @@ pub(super) async fn collect(
             let news = part.count_news();
             (found.bytes, found.is_uncounted) =
                 (found.bytes + news.unwrap_or(0), found.is_uncounted || news.is_none());
+            // A failover must not wait.
+            hold_end.take_if(|_| part.leader.is_some());
             found.is_settled |= part.is_settled();
             found.ready.extend(part.has_more().then_some(key));
         }
@@ -94,12 +99,21 @@ pub(super) async fn collect(
             if found.ready.iter().any(|key| matches!(parts.get(*key).wait, Some(Wait::Store(_)))) {
                 enough = 1;
             }
-            if is_cut || found.is_settled || is_late || reading.bytes() >= enough {
+            let is_refused = reading.bytes() == 0 && hold_end.is_some();
+            if is_cut || (found.is_settled && !is_refused) || is_late || reading.bytes() >= enough {
                 break Some(reading.finish());
             }
             // The batches may stay only as long as their memory is reserved.
             found.ready.iter().for_each(|key| parts.drop_batches(*key));
             (found.bytes, found.is_uncounted) = (reading.bytes(), false);
+        }
+        if found.is_settled
+            && let Some(hold_end) = hold_end.take()
+        {
+            found.is_settled = false;
+            is_held = true;
+            deadline = deadline.min(hold_end);
+            enough = 1;
         }
         if found.is_settled
             || is_late
@@ -116,11 +130,18 @@ pub(super) async fn collect(
                 break None;
             }
             () = &mut memory_needed => deadline = Instant::now(),
+            () = next_request(broker), if is_held => break None,
             () = parts.any_change() => {}
             () = tokio::time::sleep_until(next_check.map_or(deadline, |at| at.min(deadline))) => {}
             // When the node stops, the client continues at another one.
             () = broker.closing.cancelled() => break None,
         }
+    }
+}
+
+async fn next_request(broker: &Broker) {
+    if let Some(paced) = &broker.paced {
+        paced.next_request.cancelled().await;
     }
 }
 

@@ -189,6 +189,9 @@ async fn find(
         _ => return Err(ResponseError::UnknownServerError),
     };
     let offsets = offsets.into_iter().map(|(partition, offset)| (partition, Ok(Some(offset))));
+    if !unstable.is_empty() {
+        broker.count_error(ApiKey::OffsetFetch, ResponseError::UnstableOffsetCommit.code());
+    }
     let unstable =
         unstable.into_iter().map(|partition| (partition, Err(ResponseError::UnstableOffsetCommit)));
     let known: BTreeMap<Partition, Position> = offsets.chain(unstable).collect();
