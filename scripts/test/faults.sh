@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Tests clusters under cut links, pauses and kills, with other people's clients (tests/cluster/README.md). It needs root.
 #
-#   scripts/test/faults.sh MINUTES          lives with Java, librdkafka and franz-go; DLOG_TEST_SEED is the first seed
+#   scripts/test/faults.sh MINUTES          groups change their protocol under kills, and then lives with Java, librdkafka
+#                                           and franz-go; DLOG_TEST_SEED is the first seed
 #   scripts/test/faults.sh --sample         one short life with librdkafka alone, as CI runs it
 #   scripts/test/faults.sh --pauses [kafka] measures the pause of each client under each fault, on dlog or on Kafka
 set -euo pipefail
@@ -51,6 +52,8 @@ if [ "$1" = --pauses ]; then
     run pauses::of_each_client
     exit
 fi
+
+DLOG_JAVA_CLIENTS=$java scripts/test/interop.sh long_protocol_change.py -k killed
 
 seed=${DLOG_TEST_SEED:-$(date +%s)}
 end=$((SECONDS + $1 * 60))
