@@ -105,11 +105,8 @@ interop: build $(filter sql,$(SUITE)) ## test with Python clients, over Kafka's 
 kafka: build ## run the long Kafka tests with Java clients (downloads them)
 	@scripts/test/kafka.sh
 
-integrations: build ## test with syslog-ng, Karapace, franz-go and Confluent's Java (see tests/interop/README.md)
-	@scripts/test/interop.sh long_syslog.py
-	@scripts/test/interop.sh long_karapace.py
-	@scripts/test/interop.sh test_schemas_java.py
-	@scripts/test/interop.sh long_registry.py
+integrations: build ## test with Debezium, Spark, Quix Streams, log shippers and registries (see tests/interop/README.md)
+	@scripts/test/integrations.sh
 
 deploy-test: build sql ## test the Helm chart, and deploy/docker-compose.yml if there is Docker
 	@scripts/test/helm-test.sh

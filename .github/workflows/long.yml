@@ -29,7 +29,7 @@ jobs:
             apt: postgresql
             conda: nodejs
           - target: integrations
-            apt: syslog-ng-core syslog-ng-mod-http
+            apt: postgresql syslog-ng-core syslog-ng-mod-http
             conda: go
             # No package index has Karapace.
             before: |

@@ -2,22 +2,18 @@
 
 import asyncio
 import datetime
-import glob
 import os
-import shutil
 import subprocess
-import tempfile
 from decimal import Decimal
-from pathlib import Path
 
 import asyncpg
 import pandas
 import polars
 import psycopg
 import psycopg2
+import real_postgres
 import sqlalchemy
 from judging import HERE, ROWS, TABLES, UPDATE, ZONES, Judged, answer, record, recorded, statements, url_of
-from nodes import free_ports, until
 
 PARAMETERS = [
     ("qty = $1", 3),
@@ -46,33 +42,13 @@ class Judge(Judged):
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
-        cls.ports = [cls.port, cls.start_postgres()]
+        cls.ports = [cls.port, real_postgres.start(cls.addClassCleanup, "timezone=UTC")]
         cls.urls = [url_of(port) for port in cls.ports]
         with psycopg.connect(cls.urls[1]) as postgres:
             for name, columns in TABLES.items():
                 postgres.execute(f"create table {name} ({columns})")
                 filling = f"insert into {name} select * from json_populate_recordset(null::{name}, %s)"
                 postgres.execute(filling, [f"[{','.join(ROWS[name])}]"])
-
-    @classmethod
-    def start_postgres(cls):
-        programs = Path(max(glob.glob("/usr/lib/postgresql/*/bin")))
-        folder, [port] = tempfile.mkdtemp(), free_ports(1)
-        cls.addClassCleanup(shutil.rmtree, folder)
-        # PostgreSQL refuses to run as root.
-        options = {"cwd": folder, "user": "nobody" if os.getuid() == 0 else None, "stdout": subprocess.DEVNULL}
-        if options["user"]:
-            shutil.chown(folder, options["user"])
-        subprocess.run(
-            [programs / "initdb", "-NAtrust", "-Upostgres", "--locale=C.UTF-8", "data"], check=True, **options
-        )
-        flags = f"-D data -p {port} -h 127.0.0.1 -k {folder} -c timezone=UTC"
-        server = subprocess.Popen([programs / "postgres", *flags.split()], stderr=subprocess.DEVNULL, **options)
-        cls.addClassCleanup(server.wait)
-        cls.addClassCleanup(server.terminate)
-        is_ready = [programs / "pg_isready", "-qh", "127.0.0.1", "-p", str(port)]
-        until(lambda: subprocess.run(is_ready).returncode == 0, "PostgreSQL is ready")
-        return port
 
     def test_the_recorded_answers_are_those_of_postgresql(self):
         connections = {zone: self.connect(self.urls[1], zone) for zone in ZONES}
