@@ -3,6 +3,7 @@
 import functools
 import json
 import os
+import re
 import time
 import unittest
 from collections.abc import Callable
@@ -135,7 +136,12 @@ class Life(Release):
     @with_report
     def test_of_a_new_cluster(self) -> None:
         is_released = os.environ.get("DLOG_CHART") == "released"
-        self.install(RELEASED_CHART if is_released else CHART, {})
+        if is_released:
+            # The recipes need this version's commands.
+            version = re.findall(r'^appVersion: "(.*)"', (CHART / "Chart.yaml").read_text(), re.MULTILINE)[0]
+            self.install(RELEASED_CHART, {"image": {"tag": version}})
+        else:
+            self.install(CHART, {})
         with self.subTest("a pod keeps its settings"):
             self.check_that_a_pod_keeps_its_settings(1)
         self.grow_and_shrink()
