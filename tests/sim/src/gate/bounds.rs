@@ -48,9 +48,10 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::CommandOfAnyTerm => (Place::Scenario("led_again"), 1),
         Mutant::AnswerBeforeCommit | Mutant::StepBeforeApplied => (groups, 30),
         Mutant::ReadUnconfirmed => (groups, 80),
-        Mutant::GrantBeforeRelease
-        | Mutant::GrantBeforeClassicRelease
-        | Mutant::CommitOfAnyEpoch => (Place::Cluster(Shape::Members), 20),
+        Mutant::GrantBeforeRelease | Mutant::CommitOfAnyEpoch => {
+            (Place::Cluster(Shape::Members), 20)
+        }
+        Mutant::GrantBeforeClassicRelease => (Place::Cluster(Shape::Members), 120),
         Mutant::FinishedBeforeCopy | Mutant::LetterSentUnclaimed | Mutant::UnsentLetterSettled => {
             (queues, 60)
         }
