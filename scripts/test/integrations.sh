@@ -47,14 +47,5 @@ part_registry() {
     scripts/test/interop.sh long_registry.py
 }
 
-[ $# -gt 0 ] || set -- "${parts[@]}"
-for part in "$@"; do
-    declare -F "part_$part" >/dev/null || {
-        echo "integrations: there is no part $part: choose from ${parts[*]}" >&2
-        exit 2
-    }
-done
-for part in "$@"; do
-    echo "integrations: $part" >&2
-    "part_$part"
-done
+. scripts/test/parts.sh
+run_parts integrations "$@"

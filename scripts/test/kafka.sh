@@ -114,14 +114,5 @@ if [ "${1:-}" = clients ] && [[ ${2:-} == *.py ]]; then
     part_clients "${@:2}"
     exit
 fi
-[ $# -gt 0 ] || set -- "${parts[@]}"
-for part in "$@"; do
-    declare -F "part_$part" >/dev/null || {
-        echo "kafka: there is no part $part: choose from ${parts[*]}" >&2
-        exit 2
-    }
-done
-for part in "$@"; do
-    echo "kafka: $part" >&2
-    ("part_$part")
-done
+. scripts/test/parts.sh
+run_parts kafka "$@"
