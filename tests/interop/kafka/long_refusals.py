@@ -16,7 +16,6 @@ import sys
 import tempfile
 import time
 import unittest
-import urllib.request
 from pathlib import Path
 
 import confluent_kafka
@@ -81,10 +80,9 @@ class Refusals(unittest.TestCase):
     def counters(self, names, metric):
         """The sums of these nodes, by the value of the last label."""
         sums = collections.Counter()
-        for command in (self.cluster.commands[name] for name in names):
-            with urllib.request.urlopen(f"http://{command[command.index('--ops-listen') + 1]}/metrics") as page:
-                for label, count in re.findall(rf'^{metric}{{.*"(\w+)"}} (\d+)', page.read().decode(), re.MULTILINE):
-                    sums[label] += int(count)
+        for name in names:
+            for label, count in re.findall(rf'^{metric}{{.*"(\w+)"}} (\d+)', self.cluster.metrics(name), re.MULTILINE):
+                sums[label] += int(count)
         return sums
 
     def assert_calm(self, error, running=("n1", "n2", "n3"), allowed=REQUESTS_PER_SECOND_MAX):

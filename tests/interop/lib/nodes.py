@@ -124,6 +124,11 @@ class Nodes:
         self.start(name)
         self.wait_until_ready()
 
+    def metrics(self, name):
+        command = self.commands[name]
+        with urllib.request.urlopen(f"http://{command[command.index('--ops-listen') + 1]}/metrics", timeout=60) as page:
+            return page.read().decode()
+
     def log(self, name):
         return self.folder / f"{name}.log"
 
@@ -194,11 +199,9 @@ class SecuredNodes(Nodes):
         secrets = "\n".join(
             self.settings(login.stem, "grpc")["authorization"][-49:-6] for login in self.folder.glob("*.login")
         )
-        for name, command in self.commands.items():
+        for name in self.commands:
             if self.processes[name].poll() is None:
-                ops = command[command.index("--ops-listen") + 1]
-                with urllib.request.urlopen(f"http://{ops}/metrics", timeout=60) as page:
-                    (self.folder / f"{name}.metrics").write_bytes(page.read())
+                (self.folder / f"{name}.metrics").write_text(self.metrics(name), encoding="utf-8")
         search = ["grep", "-rlaF", "--exclude=*.login", secrets, self.folder]
         found = secrets and subprocess.run(search, capture_output=True, check=False).stdout
         super().stop()
