@@ -9,3 +9,4 @@ pub mod ops;
 mod routes;
 pub mod serve_args;
 pub mod server;
+pub mod thread_stalls;

@@ -1,9 +1,9 @@
 //! `dlog serve`: one node, until a signal ends it.
 
 use super::variables;
-use crate::startup::notify;
 use crate::startup::serve_args::ServeArgs;
 use crate::startup::server::Server;
+use crate::startup::{notify, thread_stalls};
 use anyhow::Context;
 use dlog_format::cli::runtime::init_tracing;
 use dlog_format::cli::signals::StopSignals;
@@ -11,6 +11,7 @@ use dlog_format::exit::{Exit, ExitError};
 use dlog_node::base::errors::StartError;
 use dlog_node::base::permissions::check_writable;
 use dlog_storage::StorageError;
+use std::sync::Arc;
 
 /// Runs a node until it stops.
 ///
@@ -49,6 +50,7 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
             server = Server::start_watched(config, report) => server.with_context(|| format!("node {name} can't start"))?,
             _ = signals.stop() => return Ok(Exit::Done),
         };
+        tokio::spawn(thread_stalls::watch(Arc::clone(server.node().context())));
         let mut is_ready = false;
         loop {
             tokio::select! {

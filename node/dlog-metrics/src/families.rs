@@ -154,8 +154,8 @@ families! {
          the write is durable on this node, including queueing.";
     SYNC = Histogram "dlog_journal_sync_duration_seconds", "Time to write and fdatasync one \
          journal group.";
-    STALLS = Counter "dlog_stalls", "Times that a shard's writes made no progress for 100 ms or \
-                                     more, by the work in progress.";
+    STALLS = Counter "dlog_stalls", "Times that a shard's writes or the node's requests made no \
+                                     progress for 100 ms or more, by cause.";
     GROUP_BYTES = Histogram "dlog_journal_group_bytes", "Bytes that one fdatasync made durable.";
     GROUP_WRITES = Histogram "dlog_journal_group_writes", "Replicas' writes that one fdatasync \
          made durable.";

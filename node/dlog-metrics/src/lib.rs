@@ -76,7 +76,7 @@ pub struct ConnectionCounts {
 /// What was in progress during a stall, as the labels of its metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stall {
-    /// The committer's work; `processor` if it had none, so that its thread didn't run.
+    /// The committer's work, or why a thread didn't run, such as `processor`.
     pub cause: &'static str,
     /// The flusher's work on the same disk, or `nothing`.
     pub beside: &'static str,

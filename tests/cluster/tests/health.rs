@@ -129,3 +129,25 @@ fn does_not_warn_of_the_address_that_the_node_had_before_its_start() {
     });
     assert!(!health.text().contains("address_unreachable"), "{health}");
 }
+
+/// No write is queued during this pause, so no shard notices it.
+#[test]
+fn a_node_that_was_stopped_names_the_pause() {
+    let turn = Turn::take("health-paused");
+    let mut cluster = Cluster::start(&turn, 1);
+    let node = &mut cluster.nodes[0];
+    // The watch begins just after the node is ready, so the first pause may come too early.
+    wait::until("the pause is counted", wait::LONG, || {
+        if Scrape::of(node).sum("dlog_stalls_total", r#"cause="paused""#) >= 1.0 {
+            return Some(());
+        }
+        node.pause();
+        std::thread::sleep(Duration::from_millis(500));
+        node.resume();
+        None
+    });
+    wait::until("the log names the pause", wait::LONG, || {
+        node.stderr().contains("requests stalled cause=paused").then_some(())
+    });
+    cluster.finish();
+}
