@@ -486,7 +486,10 @@ impl<D: Disk> Committer<D> {
             port.send(CommitterOutput::Begins(Work::JournalFile));
             let zeros = StorageError::or_if_full(self.journal.keep_up(), 0)?;
             self.budget.effort.fastest_sync = self.pace.fastest_sync;
-            self.budget.effort.note(weight.bytes as u64 + zeros, port.now().since(began));
+            if self.budget.note_sync(began, port.now().since(began), weight.bytes as u64 + zeros) {
+                // The flusher's part of the window begins again too.
+                self.backlog.take_effort(self.pace.fastest_sync);
+            }
         }
         Ok(Group::Durable)
     }

@@ -33,10 +33,14 @@ impl Effort {
     pub(crate) fn note(&mut self, bytes: u64, took: Duration) {
         self.bytes += bytes;
         self.syncs += 1;
-        if took >= SLOW_SYNC.max(self.fastest_sync.saturating_mul(SLOW_FACTOR)) {
+        if self.is_slow(took) {
             self.slow_syncs += 1;
             self.slow_time += took;
         }
+    }
+
+    pub(crate) fn is_slow(&self, took: Duration) -> bool {
+        took >= SLOW_SYNC.max(self.fastest_sync.saturating_mul(SLOW_FACTOR))
     }
 }
 
@@ -79,6 +83,10 @@ impl DiskLoad {
     pub fn catch_up_rate(&self) -> f64 {
         (self.background * CATCH_UP_BYTES_PER_SECOND as f64)
             .max((1.0 + self.background) * self.bytes_per_second)
+    }
+
+    pub(crate) fn is_calm(&self) -> bool {
+        self.saturation < DISTURBED
     }
 
     pub(crate) fn is_saturated(&self) -> bool {

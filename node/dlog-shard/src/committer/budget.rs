@@ -107,6 +107,23 @@ impl Budget {
         *self.bytes_of.entry(replica).or_default() += bytes as u64;
     }
 
+    /// Notes a group's sync, which `began` at this time. True if the window begins again with it.
+    ///
+    /// A window with a calm part would miss that the disk is saturated. The trial would begin a
+    /// window later, and the producers' backlog would have grown meanwhile.
+    pub(super) fn note_sync(&mut self, began: MonotonicTime, took: Duration, bytes: u64) -> bool {
+        let was_calm = self.effort.slow_syncs == 0 && self.load.is_calm() && self.trial.is_none();
+        let restarts = was_calm && self.effort.is_slow(took);
+        if restarts {
+            self.window_began = began;
+            self.effort = Effort { fastest_sync: self.effort.fastest_sync, ..Effort::default() };
+            self.bytes_of.clear();
+        }
+        // The bytes of its records were just cleared, and both counts must agree.
+        self.effort.note(if restarts { 0 } else { bytes }, took);
+        restarts
+    }
+
     /// How long so many bytes of so many logs still wait for their round. If not at all, it begins.
     pub(super) fn round_pause(
         &mut self,
@@ -270,6 +287,31 @@ mod tests {
             seconds_once(&mut Budget::new(BudgetOptions::new(1, true), MonotonicTime(0)), SHORT),
             0
         );
+    }
+
+    #[test]
+    fn the_trial_begins_a_window_after_the_first_slow_sync() {
+        const MB: u64 = 1_000_000;
+        for calm_ms in [0, 300, 500, 900] {
+            let mut budget = Budget::new(BudgetOptions::new(1, false), MonotonicTime(0));
+            let saturated_at = MonotonicTime(0).plus(Duration::from_millis(calm_ms));
+            let mut now = MonotonicTime(0);
+            let mut flusher = Effort::default();
+            while budget.once.is_empty() {
+                let took = Duration::from_millis(if now < saturated_at { 10 } else { 100 });
+                let bytes = 14 * MB * took.as_millis() as u64 / 1000;
+                (0..10).for_each(|log| budget.note_write(ReplicaId(log), bytes as usize / 10));
+                flusher.bytes += bytes;
+                if budget.note_sync(now, took, bytes) {
+                    flusher = Effort::default();
+                }
+                now = now.plus(took);
+                if budget.has_window_ended(now) {
+                    budget.end_window(now, std::mem::take(&mut flusher), |_| true);
+                }
+            }
+            assert_eq!(now.since(saturated_at), Duration::from_secs(1), "after {calm_ms} ms");
+        }
     }
 
     #[test]
