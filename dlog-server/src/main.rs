@@ -3,6 +3,9 @@
 use dlog_server::cli::Cli;
 use std::process::ExitCode;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const _: () = assert!(
     !dlog_core::mutants::ARE_HERE,
     "a node is never built with code that does things wrong on purpose"

@@ -179,6 +179,12 @@ impl Disk {
     }
 }
 
+/// The bytes that count against `ulimit -d`, from the text of a process's `/proc/PID/status`.
+pub fn data_bytes(status: &str) -> Option<usize> {
+    let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? * 1024)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,6 +8,8 @@ from pathlib import Path
 from nodes import Nodes
 
 ALLOCATORS = {"malloc", "calloc", "realloc", "posix_memalign"}
+ALLOCATORS |= {f"mi_{name}{aligned}" for name in ("malloc", "zalloc", "realloc") for aligned in ("", "_aligned")}
+ALLOCATORS |= {"mi_wmalloc_small", "mi_wzalloc_small"}
 CALLGRIND = ["--tool=callgrind", "--instr-atstart=no", "--collect-systime=yes", "--compress-strings=no"]
 DHAT = ["--tool=dhat", "--mode=copy"]
 # The C library uses `rep movsb` for long copies, which callgrind counts as an instruction for each byte.

@@ -39,5 +39,7 @@ pub fn command(name: &str, memory: u64) -> io::Result<Command> {
     let own = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
     let mut command = Command::new(own.map_or_else(std::env::current_exe, Ok)?);
     command.args(["schema", name]).env_clear().env(MEMORY_VARIABLE, memory.to_string());
+    // Otherwise the allocator maps a writable GiB before `main`, which the limit would not cover.
+    command.env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
     Ok(command)
 }

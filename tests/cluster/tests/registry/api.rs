@@ -3,7 +3,7 @@
 use super::{Api, avro, compact, record};
 use crate::gaps::run;
 use dlog_cluster_tests::http::Http;
-use dlog_cluster_tests::{Cluster, Turn, wait};
+use dlog_cluster_tests::{Cluster, Turn, usage, wait};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -561,14 +561,15 @@ fn the_parser_has_a_share_of_the_budget_and_ends_before_the_node() {
     let turn = Turn::take("registry-memory");
     let mut cluster = Cluster::start_with(&turn, 1, &["--memory", "512MiB"]);
     let (mut api, mut round) = (Api::of(&cluster.nodes[0]), 0);
-    let (limits, score) = wait::until("a parser runs", wait::LONG, || {
+    let (limits, score, allocated) = wait::until("a parser runs", wait::LONG, || {
         round += 1;
         api.register(&format!("s{round}"), &proto(&format!("message M{round} {{ int32 a = 1; }}")));
         let child = child_of(cluster.nodes[0].process().pid())?;
-        fs::read_to_string(child.join("limits"))
-            .ok()
-            .zip(fs::read_to_string(child.join("oom_score_adj")).ok())
+        let read = |name| fs::read_to_string(child.join(name)).ok();
+        Some((read("limits")?, read("oom_score_adj")?, usage::data_bytes(&read("status")?)?))
     });
+    // The limit doesn't apply to what the allocator has reserved before it was set.
+    assert!(allocated < 64 << 20, "the parser may already use {allocated} bytes");
     assert!(
         limits.lines().any(|line| line.starts_with("Max data size") && line.contains(" 67108864 ")),
         "{limits}"

@@ -12,7 +12,7 @@ use dlog_client::{Client, ClientOptions, ConsumerOptions};
 use dlog_cluster_tests::http::{Http, JSON};
 use dlog_cluster_tests::kafka::Kafka;
 use dlog_cluster_tests::scrape::Scrape;
-use dlog_cluster_tests::usage::Memory;
+use dlog_cluster_tests::usage::{self, Memory};
 use dlog_cluster_tests::{Cluster, Node, NodeOptions, Turn, short_or_full, wait};
 use dlog_core::limits::MIB;
 use loads::{BACKLOG, BACKLOG_PARTITIONS, LOADS, Load, TINY, WIDE};
@@ -51,9 +51,7 @@ fn capped_node(dir: &Path) -> Cluster {
 /// The bytes of a process that count against its limit. The allocator returns few of them.
 fn allocated(pid: u32) -> usize {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the node lives");
-    let kibibytes =
-        status.lines().find_map(|line| line.strip_prefix("VmData:")?.trim().strip_suffix(" kB"));
-    kibibytes.and_then(|number| number.parse::<usize>().ok()).expect("a number") * 1024
+    usage::data_bytes(&status).expect("a number")
 }
 
 /// Does `work` while another client writes and reads single records, all of which must succeed.
