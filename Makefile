@@ -30,6 +30,9 @@ OPTIMISED_TESTS = slow::login_storm slow::idle
 # Cargo chooses features by the selected packages. With the whole workspace, nothing is compiled twice.
 BUILD = $(CARGO) build --workspace --locked --features dlog-node/testing
 TARGET = $${CARGO_TARGET_DIR:-target}
+# An empty PGO= is a mistake, and must not become a build without a profile.
+HAS_PGO = $(filter-out undefined,$(origin PGO))
+SHIPPED_PGO = $(if $(HAS_PGO),$(PGO),$(TARGET)/pgo/dlog.profdata)
 
 .DEFAULT_GOAL := help
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
@@ -61,10 +64,9 @@ stress: build ## repeat cluster tests beside busy cores, with pauses of nodes (T
 lint: ## check formatting, house rules, dependencies, licences, clippy and documentation
 	@scripts/test/lint.sh
 
-dist: notices ## build the optimised binary, target/dist/dlog (docs/install.md has the time)
+dist: notices ## build the optimised binary, target/dist/dlog (PGO=FILE uses a release's profile; see docs/install.md)
 	@scripts/setup.sh --tools
-	full=$$(scripts/build/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full ROCKSDB_STATIC=1 \
-		$(CARGO) build --locked --profile dist -p dlog-server --bin dlog
+	CARGO="$(CARGO)" scripts/build/dist.sh $(if $(HAS_PGO),--with "$(PGO)")
 
 ##@ Releases and measurements
 
@@ -77,10 +79,20 @@ notices: ## collect the licences of the libraries for images, in target/THIRD-PA
 	@mkdir -p "$(TARGET)"
 	scripts/build/notices.sh >"$(TARGET)/THIRD-PARTY" && gzip -9nf "$(TARGET)/THIRD-PARTY"
 
-package: build dist sql-dist ## build a .deb and a tarball in target/package
+train: setup ## make a profile for PGO, target/pgo/dlog.profdata, with an instrumented build
+	$(BUILD) --bin dlog-training
+	CARGO="$(CARGO)" scripts/build/train.sh
+
+dist-pgo: $(if $(HAS_PGO),,train) ## build target/dist/dlog as it ships, with a new profile or with PGO=FILE
+	@$(MAKE) --no-print-directory dist PGO="$(SHIPPED_PGO)"
+
+package: dist-pgo build sql-dist ## build a .deb and a tarball in target/package (PGO=FILE skips the training)
 	@scripts/setup.sh --package
 	$(BUILD) --example man
-	@scripts/build/package.sh
+	@PGO="$(SHIPPED_PGO)" scripts/build/package.sh
+
+package-test: build ## run the quick cluster tests and the crash tests on target/dist/dlog
+	@scripts/test/package-test.sh
 
 release-check: build sql ## test what CI leaves out: load, old releases, packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man

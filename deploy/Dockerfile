@@ -4,7 +4,8 @@
 #       copies a binary that is already built, and downloads only the base image. `make test-all` does this.
 #       For tiered storage over HTTPS, add --build-arg PACKAGES=ca-certificates.
 #   docker build -f deploy/Dockerfile --build-arg BINARY=none -t dlog .
-#       compiles the release binary (`make dist`) inside the image, which needs network access.
+#       compiles an optimised binary (`make dist`) inside the image, which needs network access. A release's
+#       image is faster: it copies the binary of `make dist-pgo`, with --build-arg BINARY=target/dist/dlog.
 #
 # BuildKit is not required. Without it, Docker runs all earlier stages too, and BINARY=none lets `runtime` pass.
 

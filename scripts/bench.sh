@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# `make bench`: builds an optimised dlog, and runs one suite of docs/performance.md on it.
+# `make bench`: builds dlog as it ships, and runs one suite of docs/performance.md on it.
 #
-#   scripts/bench.sh SUITE [ARG…]     with PROFILE=perf it is built much sooner after an edit
+#   scripts/bench.sh SUITE [ARG…]     with PROFILE=perf it is built much sooner after an edit; DLOG_BIN skips the build
 #
 #   cluster        three nodes beside Kafka and the raw disk; --help lists its parts
 #   counts         instructions, allocations, copies and system calls for each batch (needs valgrind)
@@ -28,22 +28,27 @@ fi
 suite=$1 profile=${PROFILE:-dist} target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 shift
 
-# Both packages are selected for both programs, so that their dependencies are compiled once.
-build() { ROCKSDB_LIB_DIR=$optimised_rocksdb cargo build --locked --profile "$profile" -p dlog-server -p dlog-bench --bin "$1"; }
 cluster_tests() { DLOG_TEST_FULL=1 cargo test --workspace --locked --test cluster "$1" -- --nocapture --test-threads 1; }
 
 scripts/setup.sh
-# The RocksDB of `make setup` is not optimised.
-optimised_rocksdb=$(scripts/build/rocksdb.sh --full)
 scripts/setup.sh --clients
-if [ "$profile" = dist ]; then make --no-print-directory dist; else build dlog; fi
+if [ -n "${DLOG_BIN:-}" ]; then
+    DLOG_BIN=$(realpath -e "$DLOG_BIN")
+elif [ "$profile" = dist ]; then
+    make --no-print-directory dist-pgo
+else
+    # The RocksDB of `make setup` is not optimised.
+    optimised_rocksdb=$(scripts/build/rocksdb.sh --full)
+    ROCKSDB_LIB_DIR=$optimised_rocksdb cargo build --locked --profile "$profile" -p dlog-server --bin dlog
+fi
 if [[ $suite = schemas || $suite = sql ]]; then make --no-print-directory sql-dist; fi
-export DLOG_BIN=$target/$profile/dlog PATH=$target/dist:$PATH
+export DLOG_BIN=${DLOG_BIN:-$target/$profile/dlog} PATH=$target/dist:$PATH
 
 case $suite in
 cluster)
-    build dlog-bench
-    "$target/$profile/dlog-bench" "$@"
+    # It only starts loads, so it needs no optimisation.
+    cargo build --workspace --locked --features dlog-node/testing --bin dlog-bench
+    "$target/debug/dlog-bench" "$@"
     ;;
 groups)
     scripts/test/interop.sh --measure groups "$@"

@@ -1,4 +1,4 @@
-# Publishes the tarball, the .deb and the image when a tag such as v0.9.0 is pushed, and its commit passes all tests.
+# Publishes the tarball, the .deb, their PGO profile and the image when a tag such as v0.9.0 is pushed, and its commit passes all tests.
 # Its steps use the same scripts as `make package` and the compose test.
 name: Release
 
@@ -47,7 +47,7 @@ jobs:
           - { arch: amd64, runner: ubuntu-24.04 }
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    # A private repository's runners have two cores, on which the optimised builds alone take 100 minutes.
+    # A private repository's runners have two cores, on which the optimised builds and their training take 150 minutes.
     timeout-minutes: 360
     env:
       ARCH: ${{ matrix.arch }}
@@ -60,7 +60,7 @@ jobs:
         uses: ./.github/actions/debian
         with:
           # CI runs only on amd64.
-          run: make test package
+          run: make test package package-test
 
       - name: Check the packages
         run: |

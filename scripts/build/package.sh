@@ -5,7 +5,8 @@
 #   scripts/build/package.sh [BINARY]      default: the one of `make dist`; dlog-sql must be beside it
 #
 # The manual pages come from the example `man` of dlog-server, which must be built too: `make package` builds all.
-# The version is the binary's own, which it has from Cargo. The same commit and tools give the same bytes.
+# The version is the binary's own, which it has from Cargo. The same commit, tools and profile give the same bytes, so the
+# profile that PGO names is put beside the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -52,10 +53,16 @@ cp deploy/dlog.toml "$top/share/doc/dlog/examples/"
 scripts/build/notices.sh | gzip -9n >"$top/share/doc/dlog/THIRD-PARTY.gz"
 cp LICENSE "$top/share/doc/dlog/"
 
+# The profile may be the one of the last packages.
+[ -z "${PGO:-}" ] || cp "$PGO" "$work/profile"
 rm -rf "$out"
 mkdir -p "$out"
 tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$work" -c "$name" | gzip -n >"$out/$name.tar.gz"
 say "$out/$name.tar.gz"
+if [ -n "${PGO:-}" ]; then
+    install -m 0644 "$work/profile" "$out/$name.profdata"
+    say "$out/$name.profdata"
+fi
 
 # ---- The .deb --------------------------------------------------------------------------------------------------------
 if ! command -v dpkg-shlibdeps >/dev/null; then

@@ -70,7 +70,7 @@ done
 # The packages decide the features of dependencies, so they are those of the Makefile.
 packages=(--workspace)
 if [ "$profile" != dev ]; then
-    packages=(-p dlog-server -p dlog-bench)
+    packages=(-p dlog-server)
     ROCKSDB_LIB_DIR=$(scripts/build/rocksdb.sh --full)
     export ROCKSDB_LIB_DIR
 fi

@@ -19,6 +19,14 @@ state_store() {
         --target-dir "${CARGO_TARGET_DIR:-target}/full-rocksdb" -p dlog-storage --features rocksdb --lib state_store
 }
 
+# The load of `make package`, in short and without a profile.
+training() {
+    local folder=${CARGO_TARGET_DIR:-target}/tmp/training
+    rm -rf "$folder"
+    cargo build --workspace --locked --features dlog-node/testing --bin dlog-training &&
+        "${CARGO_TARGET_DIR:-target}/debug/dlog-training" "$folder" 0.3
+}
+
 compiling() {
     step "client crates" nice -n 19 scripts/test/crates-test.sh
     step "state store" state_store
@@ -31,6 +39,7 @@ step releases scripts/build/released.sh --all
 enough_space
 # Before the others, which would take the cores that these tests measure.
 step "cluster tests under load and with old releases" scripts/test/rust-tests.sh release || true
+step training training || true
 side_by_side installing compiling
 all_passed
 only_allowed_skips

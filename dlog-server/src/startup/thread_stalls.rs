@@ -7,7 +7,9 @@ use dlog_metrics::Stall;
 use dlog_node::api::NodeContext;
 use dlog_node::base::clock::wall_clock;
 use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
 /// The pause between two samples.
@@ -40,40 +42,57 @@ impl Cause {
 }
 
 /// What the scheduler has counted for a thread.
-#[derive(Clone, Copy)]
-struct Sample {
-    at: Instant,
+#[derive(Clone, Copy, Default)]
+struct Times {
     ran: Duration,
     waited: Duration,
 }
 
-impl Sample {
-    /// The times are zero if the kernel doesn't count them.
-    fn of_this_thread() -> Sample {
-        let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+impl Times {
+    /// `None` if the kernel doesn't count them, or if no file descriptor is free.
+    fn read(schedstat: &Path) -> Option<Times> {
+        let text = std::fs::read_to_string(schedstat).ok()?;
         let mut times = text.split(' ').flat_map(str::parse).map(Duration::from_nanos);
-        let ran = times.next().unwrap_or_default();
-        let waited = times.next().unwrap_or_default();
-        Sample { at: Instant::now(), ran, waited }
+        Some(Times { ran: times.next()?, waited: times.next()? })
     }
 
-    /// The time that the thread has lost since an earlier sample, if this one came `late`.
-    fn loss_since(&self, earlier: &Sample, late: Duration) -> Option<(Cause, Duration)> {
-        let passed = self.at.duration_since(earlier.at);
-        let ran = self.ran.saturating_sub(earlier.ran);
-        let waited = self.waited.saturating_sub(earlier.waited);
-        if waited >= passed / 2 {
-            // With several threads, the earlier sample may be much older than the last interval.
-            Some((Cause::Processor, waited.min(INTERVAL + late)))
+    /// The time that a thread with these times has lost in an interval that ended `late`.
+    fn loss(self, late: Duration) -> Option<(Cause, Duration)> {
+        if self.waited >= (INTERVAL + late) / 2 {
+            Some((Cause::Processor, self.waited))
         } else if late < STALL {
             None
-        } else if waited >= late / 2 && waited > ran {
+        } else if self.waited >= late / 2 && self.waited > self.ran {
             Some((Cause::Processor, late))
-        } else if ran >= late / 2 {
+        } else if self.ran > INTERVAL.max(late / 2) {
             Some((Cause::NetworkThread, late))
         } else {
             Some((Cause::Paused, late))
         }
+    }
+}
+
+/// The threads that the watch has run on, with their files in `/proc` and their last times.
+#[derive(Default)]
+struct Threads(HashMap<ThreadId, (PathBuf, Option<Times>)>);
+
+impl Threads {
+    /// The longest times of any thread since the last call.
+    fn sample(&mut self) -> Times {
+        let mut longest = Times::default();
+        for (schedstat, times) in self.0.values_mut() {
+            let before = std::mem::replace(times, Times::read(schedstat));
+            if let (Some(before), Some(now)) = (before, *times) {
+                longest.ran = longest.ran.max(now.ran.saturating_sub(before.ran));
+                longest.waited = longest.waited.max(now.waited.saturating_sub(before.waited));
+            }
+        }
+        self.0.entry(std::thread::current().id()).or_insert_with(|| {
+            let own = std::fs::canonicalize("/proc/thread-self/schedstat").unwrap_or_default();
+            let times = Times::read(&own);
+            (own, times)
+        });
+        longest
     }
 }
 
@@ -99,21 +118,19 @@ impl Losses {
 
 /// Runs on the runtime of the sockets, and ends with it.
 pub async fn watch(context: Arc<NodeContext>) {
-    let mut samples = HashMap::new();
+    let mut threads = Threads::default();
     let mut losses = Losses::default();
     let mut logged = HashMap::<Cause, Instant>::new();
     loop {
         let due = Instant::now() + INTERVAL;
         tokio::time::sleep(INTERVAL).await;
-        let sample = Sample::of_this_thread();
-        let earlier = samples.insert(std::thread::current().id(), sample);
-        let late = sample.at.duration_since(due);
-        let loss = earlier.and_then(|earlier| sample.loss_since(&earlier, late));
+        let late = due.elapsed();
+        let loss = threads.sample().loss(late);
         let Some((cause, took)) = losses.add(loss) else { continue };
         let stall = Stall { cause: cause.name(), beside: "nothing" };
         context.metrics().stalled(stall, took, wall_clock());
         if logged.get(&cause).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
-            logged.insert(cause, sample.at);
+            logged.insert(cause, Instant::now());
             tracing::info!(cause = %cause.name(), ms = took.as_millis(), "requests stalled");
         }
     }
@@ -129,10 +146,7 @@ mod tests {
 
     /// The loss in one interval, in milliseconds.
     fn loss(late: u64, ran: u64, waited: u64) -> Option<(Cause, Duration)> {
-        let earlier = Sample { at: Instant::now(), ran: ms(7000), waited: ms(900) };
-        let at = earlier.at + INTERVAL + ms(late);
-        let sample = Sample { at, ran: earlier.ran + ms(ran), waited: earlier.waited + ms(waited) };
-        sample.loss_since(&earlier, ms(late))
+        Times { ran: ms(ran), waited: ms(waited) }.loss(ms(late))
     }
 
     #[test]

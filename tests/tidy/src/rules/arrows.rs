@@ -136,6 +136,7 @@ const PLACES: &[Place] = &[
         runtime: false,
     },
     Place { name: SQL, uses: &[CORE, SCHEMA, STORE, PROTOCOL, CLIENT, FORMAT], runtime: true },
+    Place { name: "dlog-training", uses: &[CORE, "dlog-cluster-tests"], runtime: false },
     Place { name: "dlog-bench", uses: &[CORE, "dlog-cluster-tests"], runtime: false },
     Place {
         name: "dlog-cluster-tests",
