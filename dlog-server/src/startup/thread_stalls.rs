@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_millis(50);
 /// This much lost time in a row is a stall, as for a shard's writes.
 const STALL: Duration = Duration::from_millis(100);
+/// The share of an interval that a thread must have waited for a core. On busy cores it often waits
+/// for half of the time, and latencies are still usual.
+const WAITING_SHARE: f64 = 0.7;
 /// A stall that goes on is reported in parts of this length.
 const STALL_MAX: Duration = Duration::from_secs(1);
 /// The shortest time between two lines about one cause.
@@ -58,7 +61,7 @@ impl Times {
 
     /// The time that a thread with these times has lost in an interval that ended `late`.
     fn loss(self, late: Duration) -> Option<(Cause, Duration)> {
-        if self.waited >= (INTERVAL + late) / 2 {
+        if self.waited >= (INTERVAL + late).mul_f64(WAITING_SHARE) {
             Some((Cause::Processor, self.waited))
         } else if late < STALL {
             None
@@ -160,6 +163,7 @@ mod tests {
     #[test]
     fn a_busy_thread_that_gets_its_core_loses_nothing() {
         assert_eq!(loss(2, 45, 5), None);
+        assert_eq!(loss(2, 20, 30), None);
     }
 
     #[test]
