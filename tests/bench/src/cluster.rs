@@ -48,7 +48,7 @@ pub const PARTS: &[Part] = &[
         name: "volumes",
         about: "consumers on disks of 30 MB/s, also with --journal-dir; needs root and 20 GB of \
                 memory too",
-        rounds: 1,
+        rounds: 3,
         run: volumes::kafka,
     },
     Part {

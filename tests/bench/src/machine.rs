@@ -22,20 +22,16 @@ pub fn describe(folder: impl AsRef<Path>, scale: Scale) -> Result<String> {
     let file_system = file_system(&mounts, &device).unwrap_or("an unknown file system");
     let journal =
         if file_system == "ext4" && !has_ext4_journal(&device) { " without a journal" } else { "" };
-    let build = build_of(&binary::dlog());
+    let dlog = binary::dlog();
+    // `DLOG_BIN` may name any build, so the harness's own version would not do.
+    let version = Verb::of(&dlog, "", ["--version"]).ok();
+    let version = version.text().trim();
+    eprintln!("measuring {}; the load average is {load}", dlog.display());
     let warning = scale.pick("", "- Run with `--tiny`: the figures are meaningless\n");
     Ok(format!(
         "{warning}- Machine: {cores} cores of {cpu}, Linux {kernel}, {file_system}{journal}\n\
-         - Load average at the start: {load}\n\
-         - Version: {build}\n"
+         - Version: {version}\n"
     ))
-}
-
-/// `DLOG_BIN` may name any build, so the harness's own version and profile would not do.
-fn build_of(dlog: &Path) -> String {
-    let version = Verb::of(dlog, "", ["--version"]).ok();
-    let folder = dlog.parent().and_then(Path::file_name).unwrap_or_default();
-    format!("{}, from the folder `{}`", version.text().trim(), folder.display())
 }
 
 /// The device number as `MAJOR:MINOR`.

@@ -7,8 +7,10 @@ use std::path::Path;
 
 /// The harness writes this section of a page, and leaves the others unchanged.
 const HEADING: &str = "## Results\n";
-const COLUMNS: &str =
-    "| Measurement | Median | Compared with | Ratio (range) | Target |\n|---|---|---|---|---|\n";
+const COLUMNS: &str = "| Measurement | Median | Compared with | Ratio (range) | CPU for a record | \
+                       Target |\n|---|---|---|---|---|---|\n";
+/// A client may bound such a rate, so its rows also show the servers' CPU time.
+const RATE_UNIT: &str = "records/s";
 
 /// What the median ratio should reach, or the median itself in a row without a reference.
 #[derive(Clone, Copy, Debug)]
@@ -57,19 +59,30 @@ impl Row {
         let Some((other, reference)) = &self.reference else {
             let (value, range, verdict) =
                 (number(median(values)), range(values, number), self.verdict(values));
-            return Some(format!("| {label} | {value} {unit}{range} | | | {verdict} |\n"));
+            return Some(format!("| {label} | {value} {unit}{range} | | | | {verdict} |\n"));
         };
         let references = samples.get(reference)?;
-        // Other systems are measured once, so their one value serves every round.
-        let ratios: Vec<f64> =
-            values.iter().zip(references.iter().cycle()).map(|(a, b)| a / b).collect();
+        let ratios = ratios(values, references);
         let [value, reference] = [values, references].map(|values| number(median(values)));
         let ratio =
             format!("{:.2}{}", median(&ratios), range(&ratios, |ratio| format!("{ratio:.2}")));
         let verdict = self.verdict(&ratios);
+        let cpu = self.cpu(samples).unwrap_or_default();
         Some(format!(
-            "| {label} | {value} {unit} | {other}: {reference} {unit} | {ratio} | {verdict} |\n"
+            "| {label} | {value} {unit} | {other}: {reference} {unit} | {ratio} |{cpu} | {verdict} \
+             |\n"
         ))
+    }
+
+    /// Both sides' CPU time for a record and its ratio, if this row is a rate that has them.
+    fn cpu(&self, samples: &Samples) -> Option<String> {
+        if self.unit != RATE_UNIT {
+            return None;
+        }
+        let own = samples.get(&format!("{}.cpu", self.sample))?;
+        let other = samples.get(&format!("{}.cpu", self.reference.as_ref()?.1))?;
+        let ratio = median(&ratios(own, other));
+        Some(format!(" {} and {} µs: {ratio:.2}", number(median(own)), number(median(other))))
     }
 
     fn verdict(&self, values: &[f64]) -> String {
@@ -80,6 +93,11 @@ impl Row {
         };
         format!("{sign} {limit}: {}", if is_met { "met" } else { "missed" })
     }
+}
+
+/// The ratio of each round. A reference that was measured once serves every round.
+fn ratios(values: &[f64], references: &[f64]) -> Vec<f64> {
+    values.iter().zip(references.iter().cycle()).map(|(a, b)| a / b).collect()
 }
 
 /// The lowest and the highest value in brackets, or nothing if they look the same.
@@ -163,10 +181,24 @@ mod tests {
             (Target::None, "no target"),
         ] {
             let expected = format!(
-                "| Load | 4,000 MB/s | disk: 2,000 MB/s | 2.00 (1.00 to 9.00) | {verdict} |\n"
+                "| Load | 4,000 MB/s | disk: 2,000 MB/s | 2.00 (1.00 to 9.00) | | {verdict} |\n"
             );
             assert_eq!(row(target).render(&samples), Some(expected));
         }
+    }
+
+    #[test]
+    fn a_rate_has_the_cpu_time_beside_it() {
+        let mut samples = Samples::default();
+        for (name, value) in [("a", 300.0), ("b", 200.0), ("a.cpu", 10.0), ("b.cpu", 40.0)] {
+            samples.add(name, value);
+        }
+        let row = |unit| Row::new("Load", unit, "a", Target::None).against("Kafka", "b");
+        let has_cpu = |unit| {
+            row(unit).render(&samples).is_some_and(|row| row.contains("| 10.0 and 40.0 µs: 0.25 |"))
+        };
+        assert!(has_cpu(RATE_UNIT));
+        assert!(!has_cpu("ms"));
     }
 
     #[test]

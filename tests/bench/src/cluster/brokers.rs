@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 };
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 /// Without topics, three brokers store less than this besides dlog's journals.
@@ -243,6 +243,11 @@ impl Brokers {
         self.brokers.iter().map(|broker| usage::cpu_time(broker.process.pid())).sum()
     }
 
+    /// Begins to measure the brokers' CPU time.
+    pub fn cpu_meter(&self) -> CpuMeter {
+        CpuMeter { began: Instant::now(), cpu: self.cpu_time() }
+    }
+
     /// The most memory that any of the running brokers has had.
     pub fn peak_bytes(&self) -> u64 {
         self.brokers
@@ -250,6 +255,20 @@ impl Brokers {
             .map(|broker| usage::Memory::of(broker.process.pid()).peak)
             .max()
             .unwrap_or_default()
+    }
+}
+
+/// The brokers' CPU time at the start of a load.
+pub struct CpuMeter {
+    began: Instant,
+    cpu: Duration,
+}
+
+impl CpuMeter {
+    /// The microseconds of CPU time in each second since then. Divided by a load's rate, they are
+    /// those for a record.
+    pub fn micros_per_second(&self, brokers: &Brokers) -> f64 {
+        brokers.cpu_time().saturating_sub(self.cpu).div_duration_f64(self.began.elapsed()) * 1e6
     }
 }
 

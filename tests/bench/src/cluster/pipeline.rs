@@ -283,9 +283,9 @@ impl Pipeline<'_> {
         let (mut output, cpu, neighbour) = std::thread::scope(|scope| {
             let cpu = scope.spawn(|| {
                 sleep(scale.time(WARM_UP_MS));
-                let before = brokers.cpu_time();
+                let meter = brokers.cpu_meter();
                 sleep(round);
-                brokers.cpu_time() - before
+                meter.micros_per_second(brokers)
             });
             let neighbour = scope.spawn(|| self.disturb(brokers, load.neighbour));
             let output = self.run(brokers, "measured", &flags);
@@ -295,8 +295,7 @@ impl Pipeline<'_> {
                 neighbour.join().expect("the neighbour's work succeeds"),
             )
         });
-        output["cpu_us"] =
-            (cpu.div_duration_f64(round) * 1e6 / field(&output, "records_per_s")?).into();
+        output["cpu_us"] = (cpu / field(&output, "records_per_s")?).into();
         output["neighbour"] = neighbour["records_per_s"].clone();
         brokers.delete_topics();
         brokers.wait_empty();

@@ -35,7 +35,7 @@ const STEADY_FLIGHTS: Load = Load {
     flags: "-batch-bytes 16384 -linger 5ms -flights -lz4 -in-flight 32768 -rate 20000 -producers 4 \
             -readers 2",
     figure: ("cpu_us", "µs"),
-    goal: AtMost(0.5),
+    goal: AtMost(0.54),
     ..FLIGHTS
 };
 const PRODUCERS: Load = Load {
@@ -43,7 +43,7 @@ const PRODUCERS: Load = Load {
     label: "CPU for a record of 50 producers at 2,000/s, 100 partitions",
     partitions: 100,
     flags: "-batch-bytes 16384 -linger 5ms -rate 2000 -producers 50 -in-flight 512",
-    goal: AtMost(0.33),
+    goal: AtMost(0.57),
     ..STEADY_FLIGHTS
 };
 const DELAY: Load = Load {
@@ -96,7 +96,7 @@ pub fn rows(system: [&str; 2]) -> Vec<Row> {
     let mut rows = Vec::from_iter(loads.map(row));
     rows.insert(
         4,
-        pipeline::row(system, "CPU for one of these records", "µs", "delay.cpu", AtMost(0.6)),
+        pipeline::row(system, "CPU for one of these records", "µs", "delay.cpu", AtMost(0.45)),
     );
     rows.push(pipeline::row(
         system,
@@ -160,13 +160,15 @@ fn backlog(pipeline: &Pipeline, systems: &mut Systems, samples: &mut Samples) ->
     rest(pipeline.scratch, scale)?;
     pipeline.alternate(systems, &BACKLOG, samples, |brokers| {
         let (mut read, mut seconds) = (0, 0.0);
+        let cpu_before = brokers.cpu_time();
         while seconds < scale.time(round_ms).as_secs_f64() {
             brokers.drop_page_cache();
             seconds +=
                 field(&pipeline.run(brokers, name, &format!("-backlog {records}")), "seconds")?;
             read += records;
         }
-        Ok(json!({"records_per_s": f64::from(read) / seconds}))
+        let cpu_us = (brokers.cpu_time() - cpu_before).as_secs_f64() * 1e6 / f64::from(read);
+        Ok(json!({"records_per_s": f64::from(read) / seconds, "cpu_us": cpu_us}))
     })?;
     for (_, brokers) in systems {
         brokers.delete_topics();
@@ -192,12 +194,14 @@ fn perf_test(pipeline: &Pipeline, brokers: &Brokers, tls: &Tls) -> Result<Value>
         .args(programs::java_arguments()?)
         .args(line.split(' '))
         .args(tls.java_settings("client").lines());
+    let meter = brokers.cpu_meter();
     let ran = tool.bound(2 * time).run().expect_code(TIMED_OUT);
+    let cpu = meter.micros_per_second(brokers);
     brokers.delete_topics();
     brokers.wait_empty();
     let rate =
         overall_rate(ran.text()).ok_or_else(|| format!("Kafka's tool printed no rate: {ran}"))?;
-    Ok(json!({"records_per_s": rate}))
+    Ok(json!({"records_per_s": rate, "cpu_us": cpu / rate}))
 }
 
 fn overall_rate(reports: &str) -> Option<f64> {

@@ -155,7 +155,12 @@ impl<'a> Versus<'a> {
         self.scratch.settle()?;
         wait_for_quiet()?;
         let run = Run { client: load.client, topic: system.name, settings, ms };
-        let output = self.clients.run(&mut self.clusters[system.cluster], &run)?;
+        let brokers = &mut self.clusters[system.cluster];
+        let meter = brokers.cpu_meter();
+        let mut output = self.clients.run(brokers, &run)?;
+        if let Some(rate) = output["records_per_s"].as_f64() {
+            output["cpu_us"] = (meter.micros_per_second(brokers) / rate).into();
+        }
         let (figure, unit) = (field(&output, load.figure.0)?, load.figure.1);
         eprintln!(
             "  {stage}: {} on {} with {settings}: {figure:.2} {unit}",
@@ -211,6 +216,9 @@ impl<'a> Versus<'a> {
         let name = format!("{}.{}", system.name, load.name);
         let cores = std::thread::available_parallelism()?.get() as f64;
         self.samples.add(format!("{name}.client"), 100.0 * field(&output, "client_cores")? / cores);
+        if let Some(cpu) = output["cpu_us"].as_f64() {
+            self.samples.add(format!("{name}.cpu"), cpu);
+        }
         self.samples.add(name, field(&output, load.figure.0)?);
         self.clear();
         Ok(())

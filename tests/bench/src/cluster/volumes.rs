@@ -45,8 +45,6 @@ struct Disk {
     has_slow_syncs: bool,
     loads: &'static [Load],
     round_ms: u64,
-    /// How often a load at full speed is measured in one round of the part.
-    repeats: usize,
 }
 
 /// A quarter of a common volume's bytes, so that two cores can fill it.
@@ -56,10 +54,7 @@ const SMALL: Disk = Disk {
     has_slow_syncs: false,
     loads: &LOADS,
     round_ms: 20_000,
-    repeats: 1,
 };
-/// A published rate is the median of three.
-const PUBLISHED: Disk = Disk { repeats: 3, ..SMALL };
 /// The disks on which two versions are compared.
 const DISKS: [Disk; 5] = [
     Disk { round_ms: 10_000, ..SMALL },
@@ -89,7 +84,7 @@ pub fn kafka(bench: &Bench, samples: &mut Samples) -> Result<()> {
         ("apart", System::Apart),
         ("kafka", System::Kafka),
     ];
-    compare(bench, &systems, PUBLISHED, samples)
+    compare(bench, &systems, SMALL, samples)
 }
 
 pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()> {
@@ -97,17 +92,17 @@ pub fn versions(bench: &Bench, other: &Path, samples: &mut Samples) -> Result<()
     DISKS.iter().try_for_each(|disk| compare(bench, &systems, *disk, samples))
 }
 
+/// Each system runs all its rounds at once, since the disks of one take most of the memory.
 fn compare(
     bench: &Bench,
     systems: &[(&str, System)],
     disk: Disk,
     samples: &mut Samples,
 ) -> Result<()> {
-    for (name, system) in systems.repeat(bench.rounds) {
-        on_disks(bench, system, disk, |run| {
+    for (name, system) in systems {
+        on_disks(bench, *system, disk, |run| {
             for load in disk.loads {
-                let repeats = if load.rate == 0 { bench.scale.pick(disk.repeats, 1) } else { 1 };
-                for _ in 0..repeats {
+                for _ in 0..bench.rounds {
                     run.measure(load, disk, &load.sample(name, disk), samples)?;
                 }
             }
@@ -225,7 +220,12 @@ impl Run<'_> {
     fn measure(&self, load: &Load, disk: Disk, name: &str, samples: &mut Samples) -> Result<f64> {
         self.create_topic(load);
         let written = || self.devices.as_ref().map(Devices::written).transpose();
-        let (before, output, after) = (written()?, self.load(load, disk.round_ms, ""), written()?);
+        let before = written()?;
+        let meter = self.brokers.cpu_meter();
+        let output = self.load(load, disk.round_ms, "");
+        let cpu = meter.micros_per_second(&self.brokers);
+        let after = written()?;
+        samples.add(format!("{name}.cpu"), cpu / field(&output, "records_per_s")?);
         eprintln!("  {name}: {output}");
         let figure = field(&output, if load.rate == 0 { "records_per_s" } else { "read_p99_ms" })?;
         samples.add(name, figure);
