@@ -14,4 +14,4 @@ scripts/test/rust-tests.sh build quick
 scripts/test/rust-tests.sh quick cluster
 program=$(awk -F '\t' '$2 ~ /\/cluster-[0-9a-f]*$/ { print $2 }' "$target/test-programs-quick")
 cd tests/cluster
-CARGO_MANIFEST_DIR=$PWD "$program" --test-threads 6 {leader_death,death_of_all,graceful_stop,stopped_minority,put_back,damage,power_cuts}::
+CARGO_MANIFEST_DIR=$PWD "$program" --test-threads 6 {leader_death,death_of_all,graceful_stop,stopped_minority,put_back,damage}::

@@ -1,14 +1,14 @@
 //! A build that was given a useless profile must fail, and not be a plain build.
 
-use dlog_cluster_tests::repository;
-use std::path::Path;
+use dlog_cluster_tests::{binary, repository};
 use std::process::Command;
 
 const MAGIC: &[u8] = b"\xfflprofi\x81";
 
 #[test]
 fn a_useless_profile_is_refused_before_anything_is_compiled() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let folder = binary::build_dir().join("useless-profiles");
+    std::fs::create_dir_all(&folder).expect("the build's folder");
     let no_counts = [MAGIC, &[0; 600]].concat();
     for (name, content, error) in [
         ("missing", None, "there is no profile"),
