@@ -19,10 +19,9 @@ impl Memory {
     #[track_caller]
     pub fn of(pid: u32) -> Memory {
         let text = read(&format!("/proc/{pid}/status"));
-        Memory {
-            resident: kilobytes(&text, "VmRSS:") * 1024,
-            peak: kilobytes(&text, "VmHWM:") * 1024,
-        }
+        let bytes =
+            |name| status_bytes(&text, name).unwrap_or_else(|| panic!("no {name} in {text}"));
+        Memory { resident: bytes("VmRSS:"), peak: bytes("VmHWM:") }
     }
 }
 
@@ -109,16 +108,10 @@ pub fn open_files(pid: u32) -> u64 {
     fs::read_dir(&path).unwrap_or_else(|e| panic!("can't read {path}: {e}")).count() as u64
 }
 
-fn kilobytes(status: &str, name: &str) -> u64 {
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix(name))
-        .unwrap_or_else(|| panic!("no {name} in {status}"));
-    line.trim()
-        .trim_end_matches(" kB")
-        .trim()
-        .parse()
-        .unwrap_or_else(|e| panic!("{name} {line:?}: {e}"))
+/// A size in the text of `/proc/PID/status`. A process that has ended has none.
+fn status_bytes(status: &str, name: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
 /// Disk use of a data directory, in bytes that the file system gave.
@@ -181,8 +174,7 @@ impl Disk {
 
 /// The bytes that count against `ulimit -d`, from the text of a process's `/proc/PID/status`.
 pub fn data_bytes(status: &str) -> Option<usize> {
-    let line = status.lines().find_map(|line| line.strip_prefix("VmData:"))?;
-    Some(line.trim().strip_suffix(" kB")?.parse::<usize>().ok()? * 1024)
+    status_bytes(status, "VmData:").map(|bytes| bytes as usize)
 }
 
 #[cfg(test)]
