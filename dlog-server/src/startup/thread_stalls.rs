@@ -130,7 +130,8 @@ pub async fn watch(context: Arc<NodeContext>) {
         let late = due.elapsed();
         let loss = threads.sample().loss(late);
         let Some((cause, took)) = losses.add(loss) else { continue };
-        let stall = Stall { cause: cause.name(), beside: "nothing" };
+        // A network thread serves all shards, and doesn't see what their flushers do.
+        let stall = Stall { cause: cause.name(), beside: "unknown" };
         context.metrics().stalled(stall, took, wall_clock());
         if logged.get(&cause).is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             logged.insert(cause, Instant::now());
