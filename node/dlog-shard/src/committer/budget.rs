@@ -298,6 +298,7 @@ mod tests {
             let mut now = MonotonicTime(0);
             let mut flusher = Effort::default();
             while budget.once.is_empty() {
+                assert!(now.since(saturated_at) < Duration::from_secs(60), "no trial began");
                 let took = Duration::from_millis(if now < saturated_at { 10 } else { 100 });
                 let bytes = 14 * MB * took.as_millis() as u64 / 1000;
                 (0..10).for_each(|log| budget.note_write(ReplicaId(log), bytes as usize / 10));
