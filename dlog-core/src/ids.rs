@@ -26,45 +26,54 @@ macro_rules! id {
 
 id!(
     /// The id of a node. Assigned at bootstrap or by the catalogue, from 1 up, and never reused.
-    NodeId(u32), "node:"
+    NodeId(u32),
+    "node:"
 );
 id!(
     /// The id of a topic. Assigned by the catalogue, from 1 up, and never reused: if a topic is
     /// deleted and created again, it gets another id.
-    TopicId(u64), "topic:"
+    TopicId(u64),
+    "topic:"
 );
 id!(
     /// The position of a partition in its topic, from 0.
-    PartitionIndex(u32), "partition:"
+    PartitionIndex(u32),
+    "partition:"
 );
 id!(
     /// The id of a partition's log, which all its replicas share. Assigned by the catalogue and
     /// never reused. The log of group 0 has id 0.
-    LogId(u64), "log:"
+    LogId(u64),
+    "log:"
 );
 id!(
     /// The number of a shard of a node, from 0. Each shard has its own journal and threads.
-    ShardId(u16), "shard:"
+    ShardId(u16),
+    "shard:"
 );
 id!(
     /// The number of a journal group of a shard, from 1; 0 before the first. It rises with every
     /// sync, and doesn't begin again after a restart.
-    GroupNumber(u64), "group:"
+    GroupNumber(u64),
+    "group:"
 );
 id!(
     /// Raft's term. 0 before the first election.
-    Term(u64), "term:"
+    Term(u64),
+    "term:"
 );
 id!(
     /// Raft's index of an entry in a log, from 1; 0 is the position before the first entry. No-ops
     /// and configuration changes have an index too, so it differs from the
     /// [`Offset`](crate::Offset).
-    LogIndex(u64), "index:"
+    LogIndex(u64),
+    "index:"
 );
 id!(
     /// Kafka's producer id, which identifies an idempotent producer. Not negative. Assigned in
     /// blocks by the catalogue.
-    ProducerId(i64), "producer:"
+    ProducerId(i64),
+    "producer:"
 );
 
 impl ProducerId {
@@ -81,13 +90,15 @@ impl ProducerId {
 
 id!(
     /// A request that waits for a reply, unique within one process.
-    RequestId(u64), "request:"
+    RequestId(u64),
+    "request:"
 );
 id!(
     /// The Raft id of a replica, and the name of its directory. The upper 32 bits are the
     /// [`NodeId`] of its node. The catalogue assigns the lower 32 bits, and never reuses them on
     /// that node.
-    ReplicaId(u64), "replica:"
+    ReplicaId(u64),
+    "replica:"
 );
 
 impl ReplicaId {

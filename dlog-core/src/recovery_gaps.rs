@@ -25,13 +25,9 @@ pub struct RecoveryGaps(Vec<Range<u64>>);
 impl RecoveryGaps {
     /// From the first offset and the end of each.
     pub fn of_bounds(bounds: &[u64]) -> RecoveryGaps {
-        RecoveryGaps(
-            bounds
-                .chunks_exact(2)
-                .map(|pair| pair[0]..pair[1])
-                .filter(|gap| !gap.is_empty())
-                .collect(),
-        )
+        let (pairs, _) = bounds.as_chunks();
+        let gaps = pairs.iter().map(|&[start, end]| start..end);
+        RecoveryGaps(gaps.filter(|gap| !gap.is_empty()).collect())
     }
 
     pub fn bounds(&self) -> Vec<u64> {

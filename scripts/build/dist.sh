@@ -31,8 +31,8 @@ compile_with() {
     built=$target/$host/dist/dlog
 }
 
-# The names of dlog's functions in a profile or a binary. Each ends with a hash of the compiler and its settings.
-functions() { { LC_ALL=C grep -aoE '_ZN[0-9]+dlog_[A-Za-z0-9_]*17h[0-9a-f]{16}E' "$1" || true; } | LC_ALL=C sort -u; }
+# The names of dlog's functions in a profile or a binary. Each contains a hash of the compiler and its settings.
+functions() { { LC_ALL=C grep -aoE '_R[A-Za-z0-9_]*[0-9]dlog_[A-Za-z0-9_]*' "$1" || true; } | LC_ALL=C sort -u; }
 
 # The compiler only warns about a profile that it can't read, and says nothing about one that doesn't match.
 check_profile() {
@@ -42,9 +42,12 @@ check_profile() {
 }
 
 check_match() {
-    local profile=$1 binary=$2 all unknown
-    all=$(functions "$binary" | wc -l)
-    unknown=$(LC_ALL=C comm -13 <(functions "$profile") <(functions "$binary") | wc -l)
+    local profile=$1 binary=$2 names all known unknown
+    names=$(functions "$binary")
+    all=$(wc -l <<<"$names")
+    # Nothing marks the end of a name in a profile, so the binary's names are searched for.
+    known=$({ LC_ALL=C grep -aoFf - "$profile" <<<"$names" || true; } | LC_ALL=C sort -u | wc -l)
+    unknown=$((all - known))
     [ $((unknown * 10)) -lt "$all" ] ||
         fail "$profile lacks $unknown of $all functions: it was made with another version of dlog or Rust, or on another architecture"
 }

@@ -11,7 +11,8 @@ if [ "${1:-}" = --always ]; then
     exec scripts/build/sql.sh clean
 fi
 for built in "${CARGO_TARGET_DIR:-target}/debug" "${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql/debug"; do
-    [ -d "$built/incremental" ] && [ -d "$built/deps" ] || continue
-    # Programs and incremental caches have no dot in their names, and only dlog's crates have any.
-    find "$built"/{deps,incremental} -mindepth 1 -maxdepth 1 -mtime +6 \( -name 'libdlog*' -o ! -name '*.*' \) -exec rm -rf {} +
+    [ -d "$built/incremental" ] && [ -d "$built/build" ] || continue
+    # Each build has a folder build/PACKAGE/HASH, and only dlog's crates have incremental caches.
+    find "$built/build" -mindepth 3 -maxdepth 3 -path "$built/build/dlog*/out" -mtime +6 -printf '%h\0' | xargs -0r rm -rf
+    find "$built/incremental" -mindepth 1 -maxdepth 1 -mtime +6 -exec rm -rf {} +
 done

@@ -21,7 +21,7 @@ NO_SOURCES = {".git", ".cargo", "target"}
 
 
 def last_built(clone: Path) -> int:
-    stamps = (clone / BUILD).glob(".fingerprint/*/invoked.timestamp")
+    stamps = (clone / BUILD).glob("build/*/*/fingerprint/invoked.timestamp")
     return max((stamp.stat().st_mtime_ns for stamp in stamps), default=0)
 
 
@@ -46,9 +46,14 @@ def set_times(origin: Path, clone: Path) -> None:
             os.utime(path, ns=(changed, changed), follow_symlinks=False)
 
 
+def is_replaced_when_rebuilt(file: Path) -> bool:
+    # The compiler replaces libraries and programs. Its lists of sources, cargo's fingerprints and the output of a
+    # build script, which has a folder `run` beside it, are rewritten in place.
+    return file.parent.name == "out" and file.suffix != ".d" and not (file.parent.parent / "run").exists()
+
+
 def link_or_copy(source: str, destination: str) -> None:
-    # The compiler replaces libraries and programs, but rewrites its lists of sources in place.
-    if source.endswith(".d"):
+    if not is_replaced_when_rebuilt(Path(source)):
         shutil.copy2(source, destination)
         return
     try:
@@ -58,15 +63,15 @@ def link_or_copy(source: str, destination: str) -> None:
 
 
 def take_over(origin: Path, clone: Path) -> None:
-    # Cargo trusts no build without its fingerprint. They go first and return last, so an interruption is safe.
-    for folder in [".fingerprint", "build", "deps", "examples"]:
-        if (clone / BUILD / folder).exists():
-            shutil.rmtree(clone / BUILD / folder)
+    # The builds leave and arrive by a rename, so an interruption is safe.
+    builds = clone / BUILD / "build"
+    temporary = builds.with_suffix(".partial")
+    shutil.rmtree(temporary, ignore_errors=True)
+    if builds.exists():
+        shutil.rmtree(builds.rename(temporary))
     set_times(origin, clone)
-    for folder in ["deps", "examples"]:
-        shutil.copytree(origin / BUILD / folder, clone / BUILD / folder, symlinks=True, copy_function=link_or_copy)
-    for folder in ["build", ".fingerprint"]:
-        shutil.copytree(origin / BUILD / folder, clone / BUILD / folder, symlinks=True)
+    shutil.copytree(origin / BUILD / "build", temporary, symlinks=True, copy_function=link_or_copy)
+    temporary.rename(builds)
 
 
 def main() -> None:

@@ -42,6 +42,6 @@ trap 'rm -rf "$pgo"/{counts,nodes}' EXIT
 # With %m, all processes add their counts to one file.
 LLVM_PROFILE_FILE=$pgo/counts/%m.profraw DLOG_BIN=$pgo/dlog "$training" "$pgo/nodes" $seconds_per_load
 # The few functions of main.rs were compiled at another level, so their counts would only cause warnings.
-"$profdata" merge --no-function '^dlog\.|^_ZN4dlog4main' --output "$pgo/counts/merged" "$pgo"/counts/*.profraw
+"$profdata" merge --no-function '^dlog\.|^_R.*_4dlog4main' --output "$pgo/counts/merged" "$pgo"/counts/*.profraw
 mv "$pgo/counts/merged" "$pgo/dlog.profdata"
 say "$pgo/dlog.profdata"

@@ -178,15 +178,12 @@ under_systemd "the .deb" 'rm -r /usr/local/lib/systemd; dpkg --install /srv/dlog
 git clone --quiet --bare --no-hardlinks . "$root/srv/dlog.git"
 rocksdb=$(scripts/build/rocksdb.sh)
 
-# Cargo knows compiled crates again if they stand at the same paths. Links to them leave the folder of this clone as it is.
+# Cargo knows compiled crates again if they stand at the same paths. Copies of them leave the folder of this clone as it is.
 rm -rf "$compiled"
-mkdir -p "$compiled/debug"
+mkdir -p "$compiled/debug/build"
 for built in "$target/debug" "${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql/debug"; do
-    cp -a "$built"/{.fingerprint,build} "$compiled/debug/"
-    # No link leads from one mount to another. A copy must not write through the links that are there.
-    cp -alf "$built/deps" "$compiled/debug/" 2>/dev/null || cp -a --remove-destination "$built/deps" "$compiled/debug/"
+    find "$built/build" -mindepth 1 -maxdepth 1 ! -name 'dlog*' -exec cp -a --reflink=auto -t "$compiled/debug/build" {} +
 done
-rm -rf "$compiled"/debug/{.fingerprint,build,deps}/{,lib}dlog*
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 [ ! -r "$cargo_home/config.toml" ] || install -D "$cargo_home/config.toml" "$root$cargo_home/config.toml"
 lent=("$rocksdb" "$rocksdb" "$cargo_home/registry" "$cargo_home/registry" "$compiled" /newcomer/compiled)

@@ -11,7 +11,6 @@ use dlog_format::cli::sql::ServeArgs;
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::{addresses, out};
 use logins::Logins;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -73,11 +72,11 @@ async fn listen(
     Ok(Some(listener))
 }
 
-async fn accept<F>(listener: Option<TcpListener>, serve: impl Fn(TcpStream) -> F) -> Infallible
+async fn accept<F>(listener: Option<TcpListener>, serve: impl Fn(TcpStream) -> F) -> !
 where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    let Some(listener) = listener else { return std::future::pending().await };
+    let Some(listener) = listener else { std::future::pending().await };
     let mut connections = JoinSet::new();
     let mut was_full = false;
     loop {

@@ -118,7 +118,7 @@ impl<'a> Envelope<'a> {
     pub(super) fn data_key(&self, keys: &[PrivateKey]) -> Result<DataKey, Cause> {
         let info = [INFO_LABEL, self.head].concat();
         let mut cause = Cause::NotForKey;
-        for entry in self.entries.chunks_exact(ENTRY_BYTES) {
+        for entry in self.entries.as_chunks::<ENTRY_BYTES>().0 {
             let (hint, wrapped) = entry.split_at(HINT_BYTES);
             let (enc, ciphertext) = wrapped.split_at(ENC_BYTES);
             for key in keys.iter().filter(|key| key.public().receiving().starts_with(hint)) {

@@ -65,7 +65,8 @@ impl Catalogue {
     pub fn deleted_objects(&self, log: LogId) -> Option<DeletedObjects<'_>> {
         self.deleted_at(log)?;
         let has_log = |topic: &&DeletedTopic| {
-            topic.logs.chunks_exact(2).any(|run| (run[0]..run[1]).contains(&log.0))
+            let (runs, _) = topic.logs.as_chunks();
+            runs.iter().any(|&[start, end]| (start..end).contains(&log.0))
         };
         match self.deleted_tiered.topics.values().rev().find(has_log) {
             Some(topic) => Some(DeletedObjects::Of(TopicId(topic.topic), &topic.name)),

@@ -86,7 +86,7 @@ proptest! {
         let replicas = 1 + replicas % racks.len();
         let candidates = candidates(&racks);
         let copysets = Copysets::generate(&candidates, replicas, 6);
-        let rack_of = |node: NodeId| racks[node.0 as usize - 1].map_or(1000 + node.0, |rack| rack);
+        let rack_of = |node: NodeId| racks[node.0 as usize - 1].unwrap_or(1000 + node.0);
         let mut sizes: BTreeMap<u32, usize> = BTreeMap::new();
         candidates.iter().for_each(|candidate| *sizes.entry(rack_of(candidate.node)).or_default() += 1);
         let cap = (1..).find(|cap| sizes.values().map(|size| size.min(cap)).sum::<usize>() >= replicas);

@@ -14,7 +14,7 @@ fn the_manual_lists_every_request_with_its_versions() {
     apis.sort_by_key(|api| api.key as i16);
     for api in apis {
         let first = *api.versions.start();
-        let last = api.newest();
+        let last = *api.versions.end();
         let versions = if first == last { first.to_string() } else { format!("{first} to {last}") };
         writeln!(
             wanted,

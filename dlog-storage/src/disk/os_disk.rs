@@ -273,7 +273,7 @@ impl DiskFile for OsFile {
     fn write_at(&self, parts: &[&[u8]], position: u64) -> io::Result<()> {
         let mut position = position;
         for chunk in parts.chunks(PARTS_PER_CALL_MAX) {
-            let mut slices: SmallVec<[IoSlice<'_>; 8]> =
+            let mut slices: SmallVec<IoSlice<'_>, 8> =
                 chunk.iter().map(|part| IoSlice::new(part)).collect();
             let mut rest = slices.as_mut_slice();
             IoSlice::advance_slices(&mut rest, 0);

@@ -88,9 +88,9 @@ impl GroupBuilder {
     }
 
     /// The parts of the group in the order of the file. Payloads aren't copied.
-    pub fn parts<'a>(&'a self, writes: &'a [ReplicaWrite]) -> SmallVec<[&'a [u8]; 8]> {
+    pub fn parts<'a>(&'a self, writes: &'a [ReplicaWrite]) -> SmallVec<&'a [u8], 8> {
         let (header, table) = self.head.split_at(GROUP_HEADER_BYTES);
-        let mut parts = SmallVec::<[&[u8]; 8]>::with_capacity(writes.len() + 4);
+        let mut parts = SmallVec::<&[u8], 8>::with_capacity(writes.len() + 4);
         parts.push(&self.head);
         parts.extend(
             frames(writes).map(|frame| &frame.payload[..]).filter(|payload| !payload.is_empty()),

@@ -92,7 +92,7 @@ fn a_contradiction_is_found() {
         |state| state.segments[1].generation = 9,
         |state| state.term_starts[1].term = Term(2),
         |state| state.term_starts[1].index = LogIndex(10),
-        |state| state.term_starts.truncate(0),
+        |state| state.term_starts.clear(),
     ];
     sample().check().expect("sound");
     for (number, spoil) in spoilers.iter().enumerate() {

@@ -235,9 +235,9 @@ impl<D: Disk> Log<D> {
             count += 1;
             end += bytes;
         }
-        let headers: SmallVec<[[u8; FRAME_HEADER_BYTES]; 4]> =
+        let headers: SmallVec<[u8; FRAME_HEADER_BYTES], 4> =
             frames[..count].iter().map(Frame::encode_header).collect();
-        let parts: SmallVec<[&[u8]; 8]> = headers
+        let parts: SmallVec<&[u8], 8> = headers
             .iter()
             .zip(frames)
             .flat_map(|(header, frame)| [&header[..], &frame.payload[..]])

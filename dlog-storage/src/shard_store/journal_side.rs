@@ -93,7 +93,7 @@ impl JournalNeed {
 }
 
 /// The replicas' states after a group, and the commit index of each write.
-type Staged = (Vec<ReplicaMeta>, SmallVec<[LogIndex; 8]>);
+type Staged = (Vec<ReplicaMeta>, SmallVec<LogIndex, 8>);
 
 /// The journal, and the state with which the next write is checked.
 ///
@@ -257,11 +257,12 @@ impl<D: Disk> JournalSide<D> {
     /// Checks these writes. Returns the replicas as they will be afterwards, and the commit index
     /// for each write's record.
     fn staged(&self, writes: &[ReplicaWrite]) -> Result<Staged, StorageError> {
-        let mut by_replica: SmallVec<[_; 8]> =
+        let mut by_replica: SmallVec<_, 8> =
             writes.iter().enumerate().map(|(at, write)| (write.replica, at)).collect();
         by_replica.sort_unstable();
         let mut metas = Vec::with_capacity(writes.len());
-        let mut commits = SmallVec::from_elem(LogIndex::ZERO, writes.len());
+        let mut commits = SmallVec::new();
+        commits.resize(writes.len(), LogIndex::ZERO);
         for of_replica in by_replica.chunk_by(|one, other| one.0 == other.0) {
             let (replica, first) = of_replica[0];
             metas.push(self.meta_before(&writes[first])?);

@@ -59,7 +59,7 @@ fn versions(which: impl Fn(ApiKey) -> bool) -> Vec<ApiVersion> {
         ApiVersion::default()
             .with_api_key(api.key as i16)
             .with_min_version(api.announced_from)
-            .with_max_version(api.newest())
+            .with_max_version(*api.versions.end())
     });
     listed.collect()
 }

@@ -21,13 +21,6 @@ pub struct Api {
     pub brokers_tags: u32,
 }
 
-impl Api {
-    /// The highest version that ApiVersions lists.
-    pub fn newest(&self) -> i16 {
-        super::newer_versions::of(self.key).unwrap_or(*self.versions.end())
-    }
-}
-
 /// All supported requests. Never remove a version: librdkafka before 2.11.1 tests for single
 /// versions, and silently disables features if one is missing.
 pub const APIS: &[Api] = &[

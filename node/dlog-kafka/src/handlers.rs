@@ -7,18 +7,16 @@ use super::groups::{
 };
 use super::queues::{self, fetch as share_fetch};
 use super::repeats::Distinct;
-use super::request::{EncodedResponse, Fault, Request, encoding_failed};
+use super::request::{EncodedResponse, Fault, Request};
 use super::transactions::{Call, listing, steps};
 use super::{
     Broker, acls, alter_configs, api_versions, create_partitions, create_topics, delete_records,
     delete_topics, describe_cluster, describe_configs, describe_log_dirs, describe_producers,
     describe_quorum, describe_topic_partitions, elect_leaders, fetch, incremental_alter_configs,
-    leader_epochs, list_offsets, metadata, newer_versions, passwords, produce, quotas,
-    reassignments,
+    leader_epochs, list_offsets, metadata, passwords, produce, quotas, reassignments,
 };
 use dlog_memory::Reservation;
 use kafka_protocol::messages::ApiKey;
-use kafka_protocol::protocol::Encodable;
 use std::net::IpAddr;
 
 /// Decodes a request, with `distinct` without repeated names, and encodes the expression's result.
@@ -130,8 +128,7 @@ pub async fn handle(
             reply!(request, it => passwords::alter(broker, it).await)
         }
         ApiKey::ShareFetch => {
-            let is_renewal = request.added().is_some_and(|added| added.is_renewal);
-            reply!(request, it => share_fetch::fetch(broker, &mut session.shares, it, is_renewal, memory).await)
+            reply!(request, it => share_fetch::fetch(broker, &mut session.shares, it, memory).await)
         }
         _ => handle_group(broker, address, request).await,
     }
@@ -143,37 +140,16 @@ async fn handle_queue(
     address: Option<IpAddr>,
     mut request: Request,
 ) -> Result<Option<EncodedResponse>, Fault> {
-    let added = request.added();
     match request.key() {
         ApiKey::ShareGroupHeartbeat => {
             let name = &request.client_id().unwrap_or_default().to_owned();
             reply!(request, it => queues::heartbeat::answer(broker, Client { name, address }, it).await)
         }
         ApiKey::ShareAcknowledge => {
-            let is_renewal = added.is_some_and(|added| added.is_renewal);
-            let (answer, lock_ms) =
-                share_fetch::acknowledge(broker, request.decode()?, is_renewal).await;
-            if added.is_none() {
-                return request.answer(&answer).map(Some);
-            }
-            let mut older = Vec::new();
-            answer
-                .encode(&mut older, request.version())
-                .map_err(|error| encoding_failed(&error))?;
-            let mut bytes = request.begin_answer()?;
-            newer_versions::acknowledged(&older, lock_ms, &mut bytes);
-            EncodedResponse::whole(bytes).map(Some)
+            reply!(request, it => share_fetch::acknowledge(broker, it).await)
         }
         ApiKey::DescribeShareGroupOffsets => {
-            let mut bytes = request.begin_answer()?;
-            queues::offsets::describe(
-                broker,
-                request.decode().map(Distinct::distinct)?,
-                added.is_some(),
-                &mut bytes,
-            )
-            .await;
-            EncodedResponse::whole(bytes).map(Some)
+            reply!(request, it.distinct => queues::offsets::describe(broker, it).await)
         }
         ApiKey::ShareGroupDescribe => {
             reply!(request, it.distinct => queues::admin::describe(broker, it).await)

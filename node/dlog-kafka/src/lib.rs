@@ -43,7 +43,6 @@ mod incremental_alter_configs;
 mod leader_epochs;
 mod list_offsets;
 mod metadata;
-mod newer_versions;
 mod order;
 mod pace;
 mod partitions;

@@ -2,7 +2,6 @@
 //! the encoded answer.
 
 use super::apis::{self, Api};
-use super::newer_versions::{self, Added};
 use super::{dropped_versions, shape};
 use bytes::{BufMut, Bytes, BytesMut};
 use dlog_memory::{ELEMENT_BYTES, NoMemory, REQUEST_BYTES, RESERVATION_BYTES_MAX, TooSlow, heavy};
@@ -56,8 +55,6 @@ pub struct Request {
     version: i16,
     /// The version that the client has sent, if the request was translated to `version`.
     dropped_version: Option<i16>,
-    /// What the client has sent, if its version is newer than `version`.
-    added: Option<Added>,
     correlation: i32,
     client_id: StrBytes,
     /// The number of list elements and tagged fields.
@@ -105,8 +102,7 @@ impl Request {
         let api = apis::by_number(key).ok_or_else(|| Fault::Refused(unknown_api(key, version)))?;
         let dropped_version =
             if dropped_versions::is_translated(api.key, version) { Some(version) } else { None };
-        let is_newer = newer_versions::of(api.key) == Some(version);
-        if !api.versions.contains(&version) && dropped_version.is_none() && !is_newer {
+        if !api.versions.contains(&version) && dropped_version.is_none() {
             return match api.key {
                 ApiKey::ApiVersions => Ok(Parsed::NewerVersions { correlation }),
                 _ => Err(Fault::Refused(unsupported_version(api, version))),
@@ -121,14 +117,7 @@ impl Request {
         let client_id = StrBytes::from_utf8(bytes.slice_ref(client_id))
             .map_err(|error| malformed(error.to_string()))?;
         let body = dropped_versions::request(api.key, version, bytes.slice_ref(body));
-        let (body, added) = if is_newer {
-            newer_versions::request(api.key, body)
-                .map(|(body, added)| (body, Some(added)))
-                .ok_or_else(|| malformed(shape::Malformed::Short.to_string()))?
-        } else {
-            (body, None)
-        };
-        let version = version.clamp(*api.versions.start(), *api.versions.end());
+        let version = version.max(*api.versions.start());
         let elements =
             shape::check(api.fields, version, flexible, api.brokers_tags, elements_max, &body)
                 .map_err(|error| malformed(error.to_string()))?;
@@ -136,7 +125,6 @@ impl Request {
             api,
             version,
             dropped_version,
-            added,
             correlation,
             client_id,
             elements,
@@ -173,11 +161,6 @@ impl Request {
 
     pub fn version(&self) -> i16 {
         self.version
-    }
-
-    /// `None` unless the client's version is newer than [`Request::version`].
-    pub fn added(&self) -> Option<Added> {
-        self.added
     }
 
     /// The client id, which the client chooses.
@@ -232,7 +215,7 @@ pub(super) fn client_id_of(bytes: &[u8]) -> Option<&str> {
 
 fn unsupported_version(api: &Api, version: i16) -> String {
     let from = api.versions.start();
-    let to = api.newest();
+    let to = api.versions.end();
     let cure = if version < *from {
         "remove the setting that pins it to an old Kafka (such as api_version), or upgrade it"
     } else {
@@ -248,7 +231,7 @@ fn unknown_api(key: i16, version: i16) -> String {
     }
 }
 
-pub(super) fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
+fn encoding_failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::Refused(format!("something that dlog failed to answer ({error}); please report it"))
 }
 

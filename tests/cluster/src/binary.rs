@@ -1,18 +1,16 @@
 //! Where the binary `dlog` is: this build's, and those of releases.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-/// The folder that cargo builds into, such as `target/debug`: the test itself runs from its `deps`.
+/// The folder that cargo builds into, such as `target/debug`. A tool runs from there, and a test
+/// from its `build/PACKAGE/HASH/out`.
 pub fn build_dir() -> PathBuf {
     let own = std::env::current_exe()
         .unwrap_or_else(|e| panic!("can't tell where this test runs from: {e}"));
-    let deps = own.parent().unwrap_or(Path::new("."));
-    if deps.ends_with("deps") {
-        deps.parent().unwrap_or(deps).to_path_buf()
-    } else {
-        deps.to_path_buf()
-    }
+    let is_test = own.parent().is_some_and(|folder| folder.ends_with("out"));
+    let levels = if is_test { 5 } else { 1 };
+    own.ancestors().nth(levels).expect("the program is in a build folder").to_path_buf()
 }
 
 /// The binary: `DLOG_BIN` if it is set, else the one beside this test.

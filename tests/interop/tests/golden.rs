@@ -122,8 +122,8 @@ fn golden_batches_are_admitted() {
 #[test]
 fn own_batches_are_written_for_the_other_library() {
     let program = std::env::current_exe().expect("a path");
-    let folder =
-        program.ancestors().nth(3).expect("it is in target/debug/deps").join("tmp/dlog-batches");
+    let target = program.ancestors().nth(6).expect("it is in target/debug/build/PACKAGE/HASH/out");
+    let folder = target.join("tmp/dlog-batches");
     std::fs::create_dir_all(&folder).expect("target/tmp can be written");
     for set in BatchSet::all().iter().filter(|set| !set.transactional) {
         for codec in Codec::ALL {

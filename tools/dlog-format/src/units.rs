@@ -90,7 +90,8 @@ pub fn moment_ms(text: &str, now_ms: i64) -> Result<i64, String> {
         return epoch_ms(text);
     }
     if !text.contains(':')
-        && let Ok(midnight) = text.parse::<Date>().and_then(|date| date.to_zoned(TimeZone::UTC))
+        && let Ok(midnight) =
+            text.parse::<Date>().and_then(|date| date.to_zoned_datetime(TimeZone::UTC))
     {
         return Ok(midnight.timestamp().as_millisecond());
     }

@@ -122,9 +122,9 @@ impl Operation {
     fn header(mut self, name: &'static str, required: Required, description: &str) -> Self {
         let (status, response) = self.responses.last_mut().expect("a header follows its response");
         let kind = if name == "ETag" { Type::String } else { Type::Integer };
-        let header =
-            HeaderBuilder::new().schema(Object::with_type(kind)).description(Some(description));
-        response.headers.insert(name.to_owned(), header.build());
+        let schema = Some(Object::with_type(kind));
+        let header = HeaderBuilder::new().schema(schema).description(Some(description));
+        response.headers.insert(name.to_owned(), header.build().into());
         self.required_headers.extend((required == Required::True).then_some((*status, name)));
         self
     }

@@ -152,7 +152,7 @@ impl HttpResponse {
         HttpResponse { status, ..self }
     }
 
-    /// Adds a header, unless its value has control characters.
+    /// Adds a header, if its value is printable ASCII.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> HttpResponse {
         if let Ok(value) = HeaderValue::try_from(value.to_string()) {
             self.headers.append(name, value);

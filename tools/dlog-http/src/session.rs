@@ -165,8 +165,8 @@ mod tests {
         let token = Token::draw();
         let read = |port, site| {
             let request = Request::get("/").header("sec-fetch-site", site).header("cookie", "a=b");
-            let request =
-                request.header("cookie", format!("c=ü; dlog-console-7400={}", token.reveal()));
+            let cookies = format!("c=ü; dlog-console-7400={}", token.reveal());
+            let request = request.header("cookie", cookies.into_bytes());
             let found =
                 Cookie::of_console(port).read(&request.body(()).expect("a request").into_parts().0);
             found.map(|found| found.expect("whole").hash())

@@ -61,9 +61,9 @@ impl Partitions {
         self.written.insert(topic, partition, 0..high_watermark);
         self.compacted.insert(topic, partition, log_start..compacted_to);
         let mut first = log_start.max(compacted_to);
-        for gap in gaps.bounds().chunks_exact(2) {
-            self.intact.insert(topic, partition, first..gap[0]);
-            first = first.max(gap[1]);
+        for &[start, end] in gaps.bounds().as_chunks().0 {
+            self.intact.insert(topic, partition, first..start);
+            first = first.max(end);
         }
         self.intact.insert(topic, partition, first..u64::MAX);
     }

@@ -84,7 +84,7 @@ pub async fn stage(
     let id = request.transactional_id.as_str();
     let from = Membership {
         group: request.group_id.to_string(),
-        generation: request.generation_id,
+        generation: request.generation_id_or_member_epoch,
         member: request.member_id.to_string(),
         instance: request.group_instance_id.as_ref().map(StrBytes::to_string),
     };

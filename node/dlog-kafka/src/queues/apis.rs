@@ -1,48 +1,50 @@
-//! The versions and fields of the requests about queues. `newer_versions` adds to them.
+//! The versions and fields of the requests about queues.
 
 use crate::apis::Api;
 use crate::shape::Kind::{Fixed, List, Numbers, Text, Texts};
-use crate::shape::{Field, Kind, always};
+use crate::shape::{Field, Kind, always, since};
 use kafka_protocol::messages::ApiKey;
+use std::ops::RangeInclusive;
 
-pub const HEARTBEAT: Api = single(
+pub const HEARTBEAT: Api = api(
     ApiKey::ShareGroupHeartbeat,
-    1,
+    1..=1,
     &[always(Text), always(Text), always(Fixed(4)), always(Text), always(Texts)],
 );
-pub const DESCRIBE: Api = single(ApiKey::ShareGroupDescribe, 1, &[always(Texts), always(Fixed(1))]);
-pub const FETCH: Api = single(
+pub const DESCRIBE: Api =
+    api(ApiKey::ShareGroupDescribe, 1..=1, &[always(Texts), always(Fixed(1))]);
+pub const FETCH: Api = api(
     ApiKey::ShareFetch,
-    1,
+    1..=2,
     &[
         always(Text),
         always(Text),
         always(Fixed(24)),
+        since(2, Fixed(2)),
         always(ACKS),
         always(List(&[always(Fixed(16)), always(Numbers(4))])),
     ],
 );
-pub const ACKNOWLEDGE: Api = single(
+pub const ACKNOWLEDGE: Api = api(
     ApiKey::ShareAcknowledge,
-    1,
-    &[always(Text), always(Text), always(Fixed(4)), always(ACKS)],
+    1..=2,
+    &[always(Text), always(Text), always(Fixed(4)), since(2, Fixed(1)), always(ACKS)],
 );
-pub const DESCRIBE_OFFSETS: Api = single(
+pub const DESCRIBE_OFFSETS: Api = api(
     ApiKey::DescribeShareGroupOffsets,
-    0,
+    0..=1,
     &[always(List(&[always(Text), always(List(&[always(Text), always(Numbers(4))]))]))],
 );
-pub const ALTER_OFFSETS: Api = single(
+pub const ALTER_OFFSETS: Api = api(
     ApiKey::AlterShareGroupOffsets,
-    0,
+    0..=0,
     &[always(Text), always(List(&[always(Text), always(List(&[always(Fixed(12))]))]))],
 );
 pub const DELETE_OFFSETS: Api =
-    single(ApiKey::DeleteShareGroupOffsets, 0, &[always(Text), always(List(&[always(Text)]))]);
+    api(ApiKey::DeleteShareGroupOffsets, 0..=0, &[always(Text), always(List(&[always(Text)]))]);
 
-/// A request of which `kafka-protocol` has one version.
-const fn single(key: ApiKey, version: i16, fields: &'static [Field]) -> Api {
-    Api { key, versions: version..=version, announced_from: version, fields, brokers_tags: 0 }
+const fn api(key: ApiKey, versions: RangeInclusive<i16>, fields: &'static [Field]) -> Api {
+    Api { key, announced_from: *versions.start(), versions, fields, brokers_tags: 0 }
 }
 
 /// Acknowledgements by topic and partition.

@@ -58,15 +58,15 @@ fn of_session(error: ResponseError) -> KafkaError {
     (error.code(), "the member has to open another share session".to_owned())
 }
 
-/// Answers a ShareFetch. `memory` becomes the reservation of its records.
+/// Answers a ShareFetch. `memory` becomes the reservation of its records. The acquire mode is
+/// ignored, since a take is always exact.
 pub async fn fetch(
     broker: &Broker,
     opened: &mut Opened,
     request: ShareFetchRequest,
-    is_renewal: bool,
     memory: &mut Reservation,
 ) -> ShareFetchResponse {
-    try_fetch(broker, opened, &request, is_renewal, memory).await.unwrap_or_else(|error| {
+    try_fetch(broker, opened, &request, memory).await.unwrap_or_else(|error| {
         let (code, text) = broker.code_and_text(ApiKey::ShareFetch, Err(error));
         ShareFetchResponse::default().with_error_code(code).with_error_message(text)
     })
@@ -76,7 +76,6 @@ async fn try_fetch(
     broker: &Broker,
     opened: &mut Opened,
     request: &ShareFetchRequest,
-    is_renewal: bool,
     memory: &mut Reservation,
 ) -> Result<ShareFetchResponse, KafkaError> {
     let key = key_of(broker, request.group_id.as_ref(), request.member_id.as_ref()).await?;
@@ -106,10 +105,13 @@ async fn try_fetch(
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
     let asked = session.change(parts().map(|(named, _)| named), forgotten).map_err(of_session)?;
-    let acks = Acks::new(broker, session.holder, is_renewal, batches());
+    let acks = Acks::new(broker, session.holder, request.is_renew_ack, batches());
 
     let mut answers = Answers::default();
-    let takes = epoch != CLOSES && !is_renewal && request.max_records > 0 && request.max_bytes > 0;
+    let takes = epoch != CLOSES
+        && !request.is_renew_ack
+        && request.max_records > 0
+        && request.max_bytes > 0;
     let sources = answers.sources(broker, if takes { &asked } else { &[] }, epoch == OPENS);
     let is_throttled = broker.throttle_ms(Direction::Consume, 0) > 0;
     let take =
@@ -263,23 +265,21 @@ impl Answers {
     }
 }
 
-/// Answers a ShareAcknowledge. Beside the answer is the time of a lock, which only version 2 has.
+/// Answers a ShareAcknowledge.
 pub async fn acknowledge(
     broker: &Broker,
     request: ShareAcknowledgeRequest,
-    is_renewal: bool,
-) -> (ShareAcknowledgeResponse, i32) {
-    try_acknowledge(broker, &request, is_renewal).await.unwrap_or_else(|error| {
+) -> ShareAcknowledgeResponse {
+    try_acknowledge(broker, &request).await.unwrap_or_else(|error| {
         let (code, text) = broker.code_and_text(ApiKey::ShareAcknowledge, Err(error));
-        (ShareAcknowledgeResponse::default().with_error_code(code).with_error_message(text), 0)
+        ShareAcknowledgeResponse::default().with_error_code(code).with_error_message(text)
     })
 }
 
 async fn try_acknowledge(
     broker: &Broker,
     request: &ShareAcknowledgeRequest,
-    is_renewal: bool,
-) -> Result<(ShareAcknowledgeResponse, i32), KafkaError> {
+) -> Result<ShareAcknowledgeResponse, KafkaError> {
     let key = key_of(broker, request.group_id.as_ref(), request.member_id.as_ref()).await?;
     let session = match request.share_session_epoch {
         OPENS => Err(ResponseError::InvalidShareSessionEpoch),
@@ -296,7 +296,7 @@ async fn try_acknowledge(
             .iter()
             .map(move |it| (named, (it.first_offset, it.last_offset, &it.acknowledge_types[..])))
     });
-    let acks = Acks::new(broker, session.holder, is_renewal, batches);
+    let acks = Acks::new(broker, session.holder, request.is_renew_ack, batches);
     let exchange = Exchange {
         queue: key.0,
         settlements: acks.settlements(),
@@ -325,5 +325,7 @@ async fn try_acknowledge(
             .with_partitions(partitions.collect())
     });
     let lock_ms = answer.map_or(0, |answer| answer.lock_ms as i32);
-    Ok((ShareAcknowledgeResponse::default().with_responses(topics.collect()), lock_ms))
+    Ok(ShareAcknowledgeResponse::default()
+        .with_acquisition_lock_timeout_ms(lock_ms)
+        .with_responses(topics.collect()))
 }

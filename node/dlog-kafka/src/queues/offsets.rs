@@ -3,7 +3,6 @@
 use super::{ask, invalid, refusal};
 use crate::errors::KafkaError;
 use crate::{Broker, groups, topic_ids};
-use bytes::{BufMut, BytesMut};
 use dlog_core::PartitionIndex;
 use dlog_core::error::ErrorCode;
 use dlog_groups::queue::{Answer, Request};
@@ -20,12 +19,16 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 };
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
+    DescribeShareGroupOffsetsResponseTopic,
+};
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey,
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
-    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
-use prost::encoding::encode_varint;
+use kafka_protocol::protocol::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -38,55 +41,47 @@ fn uuid(broker: &Broker, topic: Option<&TopicInfo>) -> Uuid {
         .map_or(Uuid::nil(), |topic| topic_ids::uuid_of(broker.context().cluster_id(), topic.topic))
 }
 
-/// Appends the body of the answer. It is encoded by hand, since `kafka-protocol` lacks the version
-/// with the lag.
 pub async fn describe(
     broker: &Broker,
     request: DescribeShareGroupOffsetsRequest,
-    has_lag: bool,
-    out: &mut BytesMut,
-) {
-    let count = |out: &mut BytesMut, count: usize| encode_varint(count as u64 + 1, out);
-    let text = |out: &mut BytesMut, text: &str| {
-        count(out, text.len());
-        out.put_slice(text.as_bytes());
-    };
-    // An error has no message, and each structure ends with its number of tagged fields.
-    let end = |out: &mut BytesMut, code: i16| {
+) -> DescribeShareGroupOffsetsResponse {
+    let mut groups = Vec::new();
+    for group in request.groups {
+        let (topics, code) = match rows(broker, &group).await {
+            Ok(topics) => (topics, 0),
+            Err((code, _)) => (BTreeMap::new(), code),
+        };
         broker.count_error(ApiKey::DescribeShareGroupOffsets, code);
-        out.put_i16(code);
-        out.put_slice(&[0, 0]);
-    };
-    out.put_i32(0);
-    count(out, request.groups.len());
-    for group in &request.groups {
-        let (topics, code) = rows(broker, group)
-            .await
-            .map_or_else(|(code, _)| (BTreeMap::new(), code), |rows| (rows, 0));
-        text(out, &group.group_id);
-        count(out, topics.len());
-        let catalogue = broker.context().catalogue();
-        for (name, rows) in topics {
-            text(out, &name);
-            let topic =
-                if broker.caller.sees_topic(&name) { catalogue.topic_by_name(&name) } else { None };
-            out.put_slice(uuid(broker, topic).as_bytes());
-            count(out, rows.len());
-            for (index, start, lag, code) in rows {
-                out.put_i32(index);
-                out.put_i64(start);
-                // The leader epoch.
-                out.put_i32(0);
-                if has_lag {
-                    out.put_i64(lag);
-                }
-                end(out, code);
-            }
-            out.put_u8(0);
-        }
-        end(out, code);
+        let topics = topics.into_iter().map(|(name, rows)| describe_topic(broker, name, rows));
+        groups.push(
+            DescribeShareGroupOffsetsResponseGroup::default()
+                .with_group_id(group.group_id)
+                .with_topics(topics.collect())
+                .with_error_code(code),
+        );
     }
-    out.put_u8(0);
+    DescribeShareGroupOffsetsResponse::default().with_groups(groups)
+}
+
+fn describe_topic(
+    broker: &Broker,
+    name: String,
+    rows: Vec<Row>,
+) -> DescribeShareGroupOffsetsResponseTopic {
+    let catalogue = broker.context().catalogue();
+    let topic = if broker.caller.sees_topic(&name) { catalogue.topic_by_name(&name) } else { None };
+    let partitions = rows.into_iter().map(|(index, start, lag, code)| {
+        broker.count_error(ApiKey::DescribeShareGroupOffsets, code);
+        DescribeShareGroupOffsetsResponsePartition::default()
+            .with_partition_index(index)
+            .with_start_offset(start)
+            .with_lag(lag)
+            .with_error_code(code)
+    });
+    DescribeShareGroupOffsetsResponseTopic::default()
+        .with_topic_id(uuid(broker, topic))
+        .with_topic_name(StrBytes::from_string(name).into())
+        .with_partitions(partitions.collect())
 }
 
 async fn rows(

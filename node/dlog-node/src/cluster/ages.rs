@@ -35,7 +35,7 @@ struct Question {
 /// Runs until the node stops.
 pub async fn keep_asking(context: Arc<NodeContext>) {
     let mut waited = 0;
-    for round in 0.. {
+    for round in 0..u64::MAX {
         let waiting = ask(&context, round % ROUNDS_PER_REVIEW == 0).await;
         let warning = warning(&context, &waiting);
         waited = if warning.is_some() { waited + 1 } else { 0 };

@@ -29,7 +29,7 @@ const MEASURED_AFTER: Duration = Duration::from_secs(5);
 pub async fn keep_probing(context: Arc<NodeContext>) {
     let mut probes: BTreeMap<NodeId, JoinHandle<()>> = BTreeMap::new();
     let mut was_blocked = Vec::new();
-    for look in 1.. {
+    for look in 1..u64::MAX {
         tokio::time::sleep(LOOK_EVERY).await;
         let now = context.clock.now();
         let connected = context.links.look(now);

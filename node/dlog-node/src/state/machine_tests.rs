@@ -131,7 +131,7 @@ impl FullStore {
     fn room(&self) -> Result<(), StorageError> {
         let left = self
             .refuses
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1));
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1));
         match left {
             Ok(_) => {
                 Err(StorageError::io("write", "state", std::io::ErrorKind::StorageFull.into()))

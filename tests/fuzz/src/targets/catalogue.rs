@@ -205,7 +205,7 @@ fn state_seeds() -> Vec<Vec<u8>> {
 
 fn check_state(input: &[u8]) -> bool {
     let parts = parts(input);
-    let entries = parts.chunks_exact(2).map(|two| (two[0], two[1]));
+    let entries = parts.as_chunks().0.iter().map(|&[key, value]| (key, value));
     let Ok(mut catalogue) = Catalogue::load(LogIndex(50), entries) else { return false };
     catalogue.assert_invariants();
     let again = Catalogue::load(LogIndex(50), catalogue.entries());

@@ -287,17 +287,11 @@ fn queue_seeds() -> Vec<Vec<u8>> {
     let mut alter = AlterShareGroupOffsetsRequest::default().with_topics(vec![Default::default()]);
     alter.topics[0].partitions.push(Default::default());
     let delete = DeleteShareGroupOffsetsRequest::default().with_topics(vec![Default::default()]);
-    // The encoder lacks version 2, which adds bytes after the header, two null ids, and numbers.
-    let newer = |mut bytes: Vec<u8>, numbers: usize, added: &[u8]| {
-        bytes[3] = 2;
-        bytes.splice(14 + numbers..14 + numbers, added.iter().copied());
-        bytes
-    };
     vec![
         request(ApiKey::ShareFetch, 1, &fetch),
-        newer(request(ApiKey::ShareFetch, 1, &fetch), 24, &[0, 1]),
+        request(ApiKey::ShareFetch, 2, &fetch.with_is_renew_ack(true)),
         request(ApiKey::ShareAcknowledge, 1, &acknowledge),
-        newer(request(ApiKey::ShareAcknowledge, 1, &acknowledge), 4, &[1]),
+        request(ApiKey::ShareAcknowledge, 2, &acknowledge.with_is_renew_ack(true)),
         request(ApiKey::ShareGroupHeartbeat, 1, &beat),
         request(ApiKey::ShareGroupDescribe, 1, &ShareGroupDescribeRequest::default()),
         request(ApiKey::DescribeShareGroupOffsets, 0, &describe),

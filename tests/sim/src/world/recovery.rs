@@ -128,7 +128,7 @@ impl World {
             &one.disk,
             identity,
             self.options.store,
-            Some(states).filter(|_| is_readable),
+            is_readable.then_some(states),
         )
     }
 

@@ -3,7 +3,9 @@
 use std::process::{Command, Output};
 
 fn sim(arguments: &[&str]) -> Output {
-    let program = std::env::current_exe().expect("a path").with_file_name("../dlog-sim");
+    let own = std::env::current_exe().expect("a path");
+    let built = own.ancestors().nth(5).expect("it is in target/debug/build/PACKAGE/HASH/out");
+    let program = built.join("dlog-sim");
     Command::new(program).args(arguments).output().expect("the simulator starts")
 }
 

@@ -160,7 +160,9 @@ fn authorization(login: &str) -> anyhow::Result<HeaderValue> {
     } else {
         format!("Bearer {login}")
     };
-    let value = if login.lines().count() == 1 { HeaderValue::try_from(text).ok() } else { None };
+    // As a string, a token would have to be ASCII.
+    let bytes = text.into_bytes();
+    let value = if login.lines().count() == 1 { HeaderValue::try_from(bytes).ok() } else { None };
     let mut value = value.context("it must have one line: USER:PASSWORD, or a token")?;
     value.set_sensitive(true);
     Ok(value)
