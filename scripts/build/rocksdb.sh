@@ -29,12 +29,20 @@ crate=${crate%/Cargo.toml}
 compiler=${CXX:-c++}
 # What build.rs of the crate sets for Linux. Functions in sections of their own let the linker leave out what is not used.
 flags=("${optimise[@]}" -std=c++20 -fPIC -ffunction-sections -fdata-sections -w -include cstdint
-    -include scripts/build/older-libstdc++.h
     -DNDEBUG=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX
     -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT)
 case $(uname -m) in
     aarch64) flags+=(-march=armv8-a+crc+aes+crypto) ;;
 esac
+
+# The binary must run where the C++ library is older than the compiler's. Debian 12's static library needs a newer glibc
+# than RHEL 9 has, so up to its GCC 12 the shared one is used.
+static_library=$("$compiler" -print-file-name=libstdc++.a)
+compiler_version=$("$compiler" -dumpversion)
+if [ "${compiler_version%%.*}" -le 12 ] || [ ! -f "$static_library" ]; then
+    static_library=
+    flags+=(-include scripts/build/older-libstdc++.h)
+fi
 
 # Cargo doesn't notice a changed archive, so whatever changes it changes the folder's name.
 made_by=$("$compiler" --version | head -n 1; "$compiler" -dumpmachine; cat "$crate/build_version.cc" scripts/build/older-libstdc++.h; echo "${flags[*]}")
@@ -87,6 +95,8 @@ export -f compile
 printf '%s\0' "$work"/*.cc | xargs -0 -P "$jobs" -I{} bash -c 'compile "$@"' -- "$crate" {} "$compiler" "${flags[@]}"
 ar crs "$work/librocksdb.a" "$work"/*.o
 rm "$work"/*.cc "$work"/*.o "$work/sources"
+# The linker looks in this folder first, and takes the archive since no shared library is beside it.
+[ -z "$static_library" ] || cp "$static_library" "$work/"
 chmod 755 "$work"
 # Another clone may have been quicker.
 mv -T "$work" "$folder" 2>/dev/null || [ -f "$folder/librocksdb.a" ]
