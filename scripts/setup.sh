@@ -54,15 +54,15 @@ has_libclang() {
     return 1
 }
 
+python=$(<.python-version)
 has_python() {
     # Debian has the part that makes environments in a package of its own.
-    python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 10))' 2>/dev/null
+    python3 -c "import sys, venv, ensurepip; sys.exit(sys.version_info < (${python/./, }))" 2>/dev/null
 }
 
-# Kafka 4's broker and the programs of the tests need Java 17.
 has_jdk() {
     local major
-    major=$(javac -version 2>&1 | sed -n 's/^javac \([0-9]*\).*/\1/p') && [ "${major:-0}" -ge 17 ]
+    major=$(javac -version 2>&1 | sed -n 's/^javac \([0-9]*\).*/\1/p') && [ "${major:-0}" -ge 25 ]
 }
 
 missing=()
@@ -94,11 +94,7 @@ look_for() {
         compgen -G "/usr/lib/*/faketime/libfaketimeMT.so.1" >/dev/null || missing+=(faketime)
         ;;
     java)
-        # Ubuntu 22.04's default JDK is 11, and its alternatives prefer the newest one.
-        if ! has_jdk; then
-            apt-cache show openjdk-17-jdk-headless >/dev/null 2>&1 && missing+=(openjdk-17-jdk-headless) \
-                || missing+=(default-jdk-headless)
-        fi
+        has_jdk || missing+=(openjdk-25-jdk-headless)
         need mvn maven
         ;;
     debootstrap) need debootstrap debootstrap ;;
@@ -205,9 +201,10 @@ if [ ${#missing[@]} -gt 0 ]; then
         find_missing
     fi
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = python ]; then
-        say "missing: curl, or Python 3.10 or newer with its modules venv and ensurepip. Install them, and run the same command again:"
+        say "missing: curl, or Python $python or newer with its modules venv and ensurepip. Install them, and run the same command again:"
         say "    Fedora: sudo dnf install python3           Arch: sudo pacman -S python"
         say "    openSUSE: sudo zypper install python3      Alpine: doas apk add python3"
+        say "If the system's Python is older, pyenv, uv and conda-forge have this one."
         exit 1
     fi
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" = browser ]; then
@@ -224,6 +221,7 @@ if [ ${#missing[@]} -gt 0 ]; then
     fi
     if [ ${#missing[@]} -gt 0 ] && [ "$purpose" != build ] && [ "$purpose" != tools ]; then
         say "missing: ${missing[*]} (Debian's names). Install them, and run the same command again."
+        say "If the system has no Python $python or JDK 25, conda-forge has both."
         exit 1
     fi
     if [ ${#missing[@]} -gt 0 ]; then

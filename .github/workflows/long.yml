@@ -22,15 +22,15 @@ jobs:
         include:
           - target: release-check
           - target: kafka
-            conda: go nodejs
+            conda: go=1.27 nodejs=26
           - target: histories
-            conda: go
+            conda: go=1.27
           - target: sql-judge
             apt: postgresql
-            conda: nodejs
+            conda: nodejs=26
           - target: integrations
             apt: postgresql syslog-ng-core syslog-ng-mod-http
-            conda: go
+            conda: go=1.27
             # No package index has Karapace.
             before: |
               micromamba create -y -q -p /opt/karapace -c conda-forge python=3.12 pip
@@ -43,7 +43,7 @@ jobs:
             with: DLOG_FUZZ_SEED=${{ github.run_id }}
           - target: lifecycle
           - target: faults
-            conda: go
+            conda: go=1.27
           - target: mutants
           # This includes the slow tests, and those of `make chaos`.
           - target: full
@@ -51,7 +51,7 @@ jobs:
           - target: long-life
           - target: bench
             with: SUITE=tiering
-            conda: nodejs
+            conda: nodejs=26
           - target: install-test
           - target: fresh-machine
     steps:
@@ -99,7 +99,16 @@ jobs:
         with:
           run: make build && cp "$(scripts/build/released.sh)" target/dlog-released
 
-      # kind needs the runner's own engine. The runner has kind, a JDK and Maven.
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+
+      # kind needs the runner's own engine. The runner has kind and Maven.
       - name: Run the manual's recipes
         env:
           DLOG_KUBERNETES: kind

@@ -8,5 +8,5 @@ cd "$(dirname "$0")/../.."
 
 folder=$PWD/target/kafka/$1${2:+-more}
 scripts/fetch/jars.sh "$folder" "org.apache.kafka:kafka-clients:$1" "${@:2}"
-javac -encoding UTF-8 -Xlint:-options --release 17 -d "$folder" -cp "$folder/*" tests/interop/kafka/Java*.java >&2
+javac --release 25 -d "$folder" -cp "$folder/*" tests/interop/kafka/Java*.java >&2
 echo "$folder"

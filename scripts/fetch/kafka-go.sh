@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 command -v go >/dev/null || {
-    echo "kafka: Go is missing: install Go 1.26 or newer, and run the same command again" >&2
+    echo "kafka: Go is missing: install Go 1.27 or newer, and run the same command again" >&2
     exit 1
 }
 folder=$PWD/target/kafka/go

@@ -44,9 +44,9 @@ done
 ln -s "$top/images/$version/target/debug/dlog" "$top/bin/"
 
 java=$(scripts/fetch/java-client.sh 4.4.0)
-jlink --add-modules java.se,jdk.crypto.ec,jdk.unsupported --output "$top/traffic/java"
+jlink --add-modules java.se,jdk.unsupported --output "$top/traffic/java"
 cp "$java"/*.jar "$top/traffic/"
-javac -encoding UTF-8 -d "$top/traffic" -cp "$java/*" tests/helm/Traffic.java
+javac -d "$top/traffic" -cp "$java/*" tests/helm/Traffic.java
 printf 'FROM your-registry/dlog:%s\nCOPY . /traffic\n' "$version" >"$top/traffic/Dockerfile"
 
 scripts/test/with-engine.sh bash -euc '

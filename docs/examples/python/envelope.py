@@ -176,7 +176,7 @@ class Envelope:
                 cause = "changed"
                 try:
                     data_key = HPKE.decrypt(wrapped, key.receiving, info=self.info)
-                except (InvalidTag, ValueError):
+                except InvalidTag, ValueError:
                     continue
                 if sha256(COMMITMENT_LABEL + data_key) == self.commitment:
                     return data_key

@@ -21,7 +21,7 @@ from registry import avro, logical
 
 BY_TOPIC = {"subject.name.strategy": by_topic}
 BIG = 2**63 - 1
-AT = datetime.datetime(2013, 1, 1, 10, 15, 0, 250000, datetime.timezone.utc)
+AT = datetime.datetime(2013, 1, 1, 10, 15, 0, 250000, datetime.UTC)
 PROTO = """syntax = "proto3"; package shop;
 import "address.proto"; import "google/protobuf/struct.proto"; import "google/protobuf/timestamp.proto";
 message First { int32 unused = 1; }

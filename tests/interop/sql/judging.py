@@ -15,7 +15,7 @@ HERE = Path(__file__).parent / "judge"
 ANSWERS = HERE / "answers.jsonl.xz"
 UPDATE = "record PostgreSQL's answers with `DLOG_JUDGE_UPDATE=1 make sql-judge`"
 ZONES = ["UTC", "Europe/Berlin"]
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 TABLES = {
     "t": "id bigint, user_id bigint, item text, qty bigint, price float8, paid boolean, ts timestamptz, loc timestamp, "
     "big numeric(20,0), amount numeric(38,2), day text, tags json, meta json",
@@ -57,7 +57,7 @@ ROWS = {
 def same(ours, theirs):
     """Numbers count by their value, and must be exact unless one side has a float."""
     if isinstance(ours, list | tuple) and isinstance(theirs, list | tuple):
-        return len(ours) == len(theirs) and all(map(same, ours, theirs))
+        return len(ours) == len(theirs) and all(map(same, ours, theirs, strict=True))
     kinds = {type(ours), type(theirs)}
     if float in kinds and kinds <= {int, float, Decimal}:
         return math.isclose(ours, theirs, rel_tol=1e-13)

@@ -56,5 +56,5 @@ class Answers(Case):
 
 def same(got, wanted):
     if isinstance(wanted, list | tuple):
-        return len(got) == len(wanted) and all(map(same, got, wanted))
+        return len(got) == len(wanted) and all(map(same, got, wanted, strict=True))
     return math.isclose(got, wanted, rel_tol=1e-9) if isinstance(wanted, float) else got == wanted

@@ -22,7 +22,7 @@ from nodes import until
 from pyarrow import flight
 from querying import ENDLESS, Case, has_statement, lines, wait_until_busy
 
-TIME = datetime.datetime(2013, 1, 1, 10, 15, 0, 250, datetime.timezone.utc)
+TIME = datetime.datetime(2013, 1, 1, 10, 15, 0, 250, datetime.UTC)
 LOGS = [{"level": "info", "ms": 5, "at": TIME.isoformat()}, {"level": "error", "ms": 70}]
 
 

@@ -49,7 +49,7 @@ pub fn pipeline(scratch: &Scratch) -> Result<PathBuf> {
         .status();
     match built.is_ok_and(|status| status.success()) {
         true => Ok(program),
-        false => Err("this part needs Go 1.26 or newer; --only can leave it out".into()),
+        false => Err("this part needs Go 1.27 or newer; --only can leave it out".into()),
     }
 }
 
