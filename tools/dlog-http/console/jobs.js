@@ -128,7 +128,7 @@ function jobTable(view, jobs) {
   const cells = (job) => [place(job), value(job), ...columns.map(([, cell]) => cell(job))];
   if (!changes.length) return table("Jobs", names, jobs.map(cells));
   const actions = (job) => idOf(job) && changes.map((one, at) =>
-    [at > 0 && " · ", changeButton(one.label ?? one.verb, () => change(view, one, [job]), "plain", `${one.verb} ${placeOf(job)}`)]);
+    [at > 0 && " · ", changeButton(one.label ?? one.verb, () => change(view, one, [job]), "plain", `${one.label ?? one.verb} ${placeOf(job)}`)]);
   return table("Jobs", ["Select:pick.unnamed", ...names, "Change:number.unnamed"],
     jobs.map((job) => [checkbox(view, `Select ${placeOf(job)}`, [job]), ...cells(job), actions(job)]));
 }
