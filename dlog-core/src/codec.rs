@@ -131,7 +131,14 @@ impl Codec {
         if self != Codec::Lz4 {
             return self.compress(input, out);
         }
-        lz4_compress(input, BlockSize::Auto, out).map_err(|error| self.damaged(&error))
+        // The library's own choice ends at 256 KiB.
+        let block_size = match input.len().div_ceil(1024) {
+            ..=64 => BlockSize::Max64KB,
+            65..=256 => BlockSize::Max256KB,
+            257..=1024 => BlockSize::Max1MB,
+            _ => BlockSize::Max4MB,
+        };
+        lz4_compress(input, block_size, out).map_err(|error| self.damaged(&error))
     }
 
     /// Decompresses `input` to at most `max` bytes. Memory follows the input and the output,

@@ -269,7 +269,10 @@ proptest! {
     ) {
         let mut random = fastrand::Rng::with_seed(seed);
         let input = Vec::from_iter((0..bytes).map(|_| random.u8(..letters)));
-        let (stream, max) = (zstd::encode_all(&input[..], 1).expect("into memory"), max.index(bytes));
+        // `encode_all` would declare the size of a small input.
+        let mut encoder = zstd::Encoder::new(Vec::new(), 1).expect("into memory");
+        encoder.write_all(&input).expect("into memory");
+        let (stream, max) = (encoder.finish().expect("into memory"), max.index(bytes));
         prop_assert_eq!(Codec::Zstd.decompress(&stream, max), Err(CodecError::TooLarge { codec: Codec::Zstd, max }));
         prop_assert!(Codec::Zstd.decompress(&stream, usize::MAX) == Ok(input));
     }

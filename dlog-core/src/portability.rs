@@ -136,7 +136,10 @@ mod tests {
     }
 
     fn zstd(records: &[u8], window: u8) -> Vec<u8> {
-        let mut frame = zstd::stream::encode_all(records, 3).expect("in memory");
+        // Only an encoder that doesn't know the size writes a window.
+        let mut encoder = zstd::Encoder::new(Vec::new(), 3).expect("in memory");
+        let mut frame = encoder.write_all(records).and_then(|()| encoder.finish()).expect("fits");
+        assert_eq!(frame[4] & ZSTD_SINGLE_SEGMENT, 0);
         frame[5] = window;
         frame
     }
