@@ -95,14 +95,19 @@ install -m 0755 deploy/debian/{postinst,prerm,postrm} "$deb/DEBIAN/"
 # dpkg-shlibdeps wants to stand in a source package.
 mkdir -p "$work/source/debian"
 printf 'Source: dlog\n\nPackage: dlog\nArchitecture: any\n' >"$work/source/debian/control"
-depends=$(cd "$work/source" && dpkg-shlibdeps -O "$deb"/usr/bin/dlog{,-sql} 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
+# Debian's libraries come first, because a compiler from elsewhere brings a libgcc_s that belongs to no package.
+libraries=/usr/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH)
+if ! depends=$(cd "$work/source" && dpkg-shlibdeps -l"$libraries" -O "$deb"/usr/bin/dlog{,-sql} 2>"$work/warnings"); then
+    cat "$work/warnings" >&2
+    exit 1
+fi
 cat >"$deb/DEBIAN/control" <<CONTROL
 Package: dlog
 Version: $debian_version
 Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$deb" | cut -f1)
-Depends: adduser, $depends
+Depends: adduser, ${depends#shlibs:Depends=}
 Recommends: ca-certificates
 Section: database
 Priority: optional
