@@ -47,7 +47,7 @@ jobs:
           - { arch: amd64, runner: ubuntu-24.04 }
           - { arch: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    # A private repository's runners have two cores, on which the optimised builds and their training take 150 minutes.
+    # A private repository's runners have two cores, on which the optimised builds and their training take two or three hours.
     timeout-minutes: 360
     env:
       ARCH: ${{ matrix.arch }}
