@@ -5,8 +5,8 @@
 #   scripts/build/package.sh [BINARY]      default: the one of `make dist`; dlog-sql must be beside it
 #
 # The manual pages come from the example `man` of dlog-server, which must be built too: `make package` builds all.
-# The version is the binary's own, which it has from Cargo. The same commit, tools and profile give the same bytes, so the
-# profile that PGO names is put beside the packages.
+# The version is the binary's own, which it has from Cargo. The same commit, tools, paths and profile give the same bytes, so
+# the profile that PGO names is put beside the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
