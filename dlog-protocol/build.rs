@@ -28,7 +28,8 @@ const FILES: [&str; 22] = [
     "dlog/v1/links.proto",
 ];
 
-/// The types that are new since version 0.7. Older ones can get no fields.
+/// These are `non_exhaustive`. Any other message may gain fields too, so programs build it with
+/// `..Default::default()`.
 const EXTENSIBLE: [&str; 35] = [
     "NodeHistory",
     "QueueDetails",

@@ -1,4 +1,4 @@
-# Publishes the tarball, the .deb, their PGO profile and the image when a tag such as v0.9.0 is pushed, and its commit passes all tests.
+# Publishes the tarball, the .deb, their PGO profile and the image when a tag such as v0.10.0 is pushed, and its commit passes all tests.
 # Its steps use the same scripts as `make package` and the compose test.
 name: Release
 

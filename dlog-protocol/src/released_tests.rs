@@ -1,5 +1,5 @@
-//! What version 0.8.0 has on the wire stays as it is: later versions only gain messages, fields,
-//! values and methods.
+//! What version 0.9.0 has on the wire stays as it is. Later versions gain messages, fields, values
+//! and methods, and lose one only with an upgrade note.
 
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -8,7 +8,8 @@ use prost_types::{
 };
 use std::collections::BTreeSet;
 
-/// A line for each field, value and method, as [`listing`] writes them.
+/// A line for each field, value and method, as [`listing`] writes them. One that has left begins
+/// with `gone`, and a house rule looks for its upgrade note.
 const RELEASED: &str = include_str!("../released.txt");
 
 fn listing(set: &FileDescriptorSet) -> BTreeSet<String> {
@@ -65,6 +66,7 @@ fn what_was_released_is_still_there() {
         let text = String::from_iter(now.iter().map(|line| format!("{line}\n")));
         std::fs::write("released.txt", text).expect("written");
     }
-    let missing: Vec<&str> = RELEASED.lines().filter(|line| !now.contains(*line)).collect();
+    let is_missing = |line: &&str| !line.starts_with("gone ") && !now.contains(*line);
+    let missing: Vec<&str> = RELEASED.lines().filter(is_missing).collect();
     assert!(RELEASED.lines().count() > 600 && missing.is_empty(), "gone or changed: {missing:#?}");
 }

@@ -18,6 +18,7 @@
 //! | 8 | those of the list below; version 0.7.0 |
 //! | 9 | those of the list below; version 0.8.0 |
 //! | 10 | those of the list below; version 0.9.0 |
+//! | 11 | none yet; version 0.10.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -91,9 +92,9 @@ use crate::settings::level_of;
 /// The level that this version supports. A new kind of command, a new field of a command or a new
 /// key of the state store needs the next level and a row in the table above. Each release has its
 /// own level, which shows whether the upgrade to it was finished.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
 /// The level that the release before supports.
-pub const LEVEL_BEFORE: u32 = 9;
+pub const LEVEL_BEFORE: u32 = 10;
 /// The level from which a cluster can be closed, and has an audit.
 pub const LEVEL_OF_ACCESS: u32 = 3;
 /// The level from which logs are compacted.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that this commit can be released under a tag, and names all that is in the way.
 #
-#   IMAGE=REGISTRY/NAME scripts/build/check-tag.sh v0.9.0
+#   IMAGE=REGISTRY/NAME scripts/build/check-tag.sh v0.10.0
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

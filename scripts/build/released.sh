@@ -13,10 +13,10 @@ cd "$(dirname "$0")/../.."
 
 say() { printf 'released: %s\n' "$*" >&2; }
 
-version=${1:-0.8.0}
+version=${1:-0.9.0}
 case $version in
 --all)
-    for version in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0; do scripts/build/released.sh $version >/dev/null; done
+    for version in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do scripts/build/released.sh $version >/dev/null; done
     exit
     ;;
 0.2.0) commit=ce388af ;;
@@ -26,6 +26,7 @@ case $version in
 0.6.0) commit=d5e1e950 ;;
 0.7.0) commit=92af18e8 ;;
 0.8.0) commit=ecb056ce ;;
+0.9.0) commit=4e92085c ;;
 *)
     say "there is no release $version"
     exit 2

@@ -9,8 +9,8 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 # The last release, as in scripts/build/released.sh.
-released_version=0.8.0
-released_commit=ecb056ce
+released_version=0.9.0
+released_commit=4e92085c
 
 kind=${DLOG_KUBERNETES:-kube}
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/dlog-ci/tools/$kind

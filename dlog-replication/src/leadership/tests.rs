@@ -6,7 +6,7 @@ use crate::command::{
     SetTierStore, SetTopicDefaults,
 };
 use crate::connectivity::{Check, Checks, Connectivity, PeerState};
-use crate::level::{LEVEL, LEVEL_BEFORE};
+use crate::level::{LEVEL, LEVEL_OF_FITNESS};
 use crate::node_state::NodeState;
 use crate::planner::tests::{founded_at, settle};
 use crate::settings::{LEADER_RACKS, TopicSettings};
@@ -175,9 +175,9 @@ fn a_fault_takes_the_logs_that_depend_on_it_and_they_return() {
         (LEVEL, NO_INDEX, [true, false, true, true]),
         (LEVEL, NO_STORE, [true, true, false, true]),
         (LEVEL, WRONG_CLOCK, [false; 4]),
-        (LEVEL_BEFORE, NO_INDEX, [true, false, true, true]),
-        (LEVEL_BEFORE, NO_STORE, [true; 4]),
-        (LEVEL_BEFORE, WRONG_CLOCK, [true; 4]),
+        (LEVEL_OF_FITNESS - 1, NO_INDEX, [true, false, true, true]),
+        (LEVEL_OF_FITNESS - 1, NO_STORE, [true; 4]),
+        (LEVEL_OF_FITNESS - 1, WRONG_CLOCK, [true; 4]),
     ] {
         let mut cluster = Cluster::at_level(level, 3);
         cluster.fail(1, checks);
@@ -378,7 +378,7 @@ proptest! {
 
     #[test]
     fn leaderships_come_to_rest_under_any_faults(
-        level in LEVEL_BEFORE..=LEVEL,
+        level in LEVEL_OF_FITNESS - 1..=LEVEL,
         cuts in prop::collection::vec((1..=5u32, 1..=5u32), 0..6),
         checks in prop::collection::btree_map(1..=5u32, any_checks(), 0..5),
         drained in prop::option::of(1..=5u32),

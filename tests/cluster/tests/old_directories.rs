@@ -6,6 +6,7 @@ mod version_0_5;
 mod version_0_6;
 mod version_0_7;
 mod version_0_8;
+mod version_0_9;
 
 use crate::tier;
 use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, repository, wait};

@@ -1,8 +1,9 @@
 //! What scripts and dashboards use of a release is still there: commands, flags, settings, HTTP
 //! routes, metrics and JSON keys. `tests/data/released-interface.txt` has a line for each, as the
-//! releases' own binaries gave them. A later version may only add lines.
+//! last release's own binary gave them. One that has left begins with `gone`, and a house rule looks
+//! for its upgrade note.
 //!
-//! After a release, this adds the lines of its binary:
+//! After a release, this writes the list anew:
 //!
 //! ```text
 //! DLOG_RELEASED_UPDATE=1 DLOG_BIN=$(scripts/build/released.sh) \
@@ -54,14 +55,13 @@ fn list_path() -> PathBuf {
 
 fn released() -> BTreeSet<String> {
     let text = std::fs::read_to_string(list_path()).expect("the list is there");
-    text.lines().map(str::to_owned).collect()
+    text.lines().filter(|line| !line.starts_with("gone ")).map(str::to_owned).collect()
 }
 
-fn add_to_list(observed: impl Iterator<Item = Interface>) {
+fn write_list(observed: impl Iterator<Item = Interface>) {
     let always_there =
         observed.map(|it| it.lines).reduce(|a, b| &a & &b).expect("some cluster ran");
-    let all = &released() | &always_there;
-    let text: String = all.iter().map(|line| format!("{line}\n")).collect();
+    let text: String = always_there.iter().map(|line| format!("{line}\n")).collect();
     std::fs::write(list_path(), text).expect("the list is written");
 }
 
@@ -71,7 +71,7 @@ fn all_that_was_released_is_still_there() {
     let observed =
         (0..CLUSTERS).map(|number| Interface::observe(&turn.dir().join(number.to_string())));
     if std::env::var_os("DLOG_RELEASED_UPDATE").is_some() {
-        return add_to_list(observed);
+        return write_list(observed);
     }
     let mut missing = released();
     let mut failures = Vec::new();

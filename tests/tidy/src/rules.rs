@@ -12,6 +12,7 @@ pub mod mutants;
 pub mod named_files;
 pub mod paths;
 pub mod purity;
+pub mod released_names;
 pub mod runners;
 pub mod sizes;
 pub mod wings;

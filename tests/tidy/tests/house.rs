@@ -3,7 +3,7 @@
 use dlog_tidy::assert_none;
 use dlog_tidy::rules::{
     arrows, attributes, built_paths, docs, features, folders, idioms, markdown, mutants,
-    named_files, paths, purity, runners, sizes, wings, words,
+    named_files, paths, purity, released_names, runners, sizes, wings, words,
 };
 use dlog_tidy::rust::RustFile;
 use dlog_tidy::tree::Tree;
@@ -102,6 +102,15 @@ fn conditions_are_ifs_and_each_variable_has_its_own_let() {
 fn modules_and_limits_are_documented() {
     assert_none("module docs", &docs::check_modules(&RUST));
     assert_none("limit docs", &docs::check_limits(&RUST));
+}
+
+#[test]
+fn a_released_name_leaves_only_with_an_upgrade_note() {
+    let tree = Tree::load();
+    let changelog = &tree.file("CHANGELOG.md").expect("the changelog").text;
+    for list in ["dlog-protocol/released.txt", "tests/data/released-interface.txt"] {
+        assert_none(list, &released_names::check(tree.file(list).expect("a list"), changelog));
+    }
 }
 
 #[test]

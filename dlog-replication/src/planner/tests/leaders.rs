@@ -2,7 +2,7 @@
 
 use super::racks::join;
 use super::*;
-use crate::level::{LEVEL, LEVEL_BEFORE};
+use crate::level::{LEVEL, LEVEL_OF_TOPIC_SPREAD};
 
 /// How many partitions of a topic each node should lead.
 fn leaders(catalogue: &Catalogue, topic: &str) -> Vec<usize> {
@@ -32,7 +32,7 @@ fn new_nodes_get_their_share_of_each_topic_once_the_upgrade_is_finished() {
     for topic in ["orders", "__coordinator"] {
         assert!(gap(&leaders(&catalogue, topic)) <= 1, "{:?}", leaders(&catalogue, topic));
     }
-    assert!(gap(&leaders(&grown(LEVEL_BEFORE), "orders")) > 1);
+    assert!(gap(&leaders(&grown(LEVEL_OF_TOPIC_SPREAD - 1), "orders")) > 1);
 }
 
 #[test]

@@ -20,8 +20,6 @@ pub struct Backup {
     topics: BTreeMap<&'static str, Topic>,
     table: Option<super::table::Entries>,
     jobs: Vec<super::jobs::Job>,
-    /// Whether it has more of the queue than its start, which needs a coordinator of version 0.9.
-    has_all_jobs: bool,
     dead: super::letters::Dead,
     is_restored: bool,
     pub second: Option<Cluster>,
@@ -54,9 +52,9 @@ pub fn back_up(life: &mut Life) {
         // The next restore begins anew too.
         life.backup.restored.get_mut(name.as_str()).into_iter().for_each(|id| *id = 0);
     }
-    let last = if failed.is_empty() { first } else { back_up(life).expect_code(0) };
-    life.backup.has_all_jobs =
-        !last.stderr.contains(&format!("queue {} is older", super::jobs::QUEUE));
+    if !failed.is_empty() {
+        back_up(life).expect_code(0);
+    }
     for topic in life.topics.values() {
         let saved = life
             .backup
@@ -142,7 +140,7 @@ pub fn restore(life: &mut Life) {
         }
     }
     backup.table.iter().for_each(|saved| super::table::assert_restored(second, saved));
-    super::jobs::assert_restored(second, &backup.jobs, backup.has_all_jobs);
+    super::jobs::assert_restored(second, &backup.jobs);
     super::letters::assert_restored(second, backup.dead);
     backup.is_restored = true;
     for topic in Vec::from_iter(life.backup.topics.values().map(as_restored)) {

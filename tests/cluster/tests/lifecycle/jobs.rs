@@ -165,32 +165,25 @@ pub fn start(jobs: &[Job]) -> usize {
 /// A restored queue delivers the jobs that were ready or locked, and keeps the delayed and dead ones.
 /// If its backup has only the start, it delivers every job from there on whose record is due. It is
 /// then deleted for the next restore.
-pub fn assert_restored(cluster: &Cluster, saved: &[Job], is_exact: bool) {
+pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
     if saved.is_empty() {
         return;
     }
     let dlog = |line: &str| cluster.dlog(line.split(' '));
-    let is_due = |offset: &usize| match saved[*offset].state {
-        State::Ready | State::Locked => true,
-        State::Scheduled => false,
-        State::Delayed | State::Accepted | State::Dead => !is_exact,
-    };
+    let is_due = |offset: &usize| matches!(saved[*offset].state, State::Ready | State::Locked);
     let taken = take(dlog, &Vec::from_iter((start(saved)..saved.len()).filter(is_due)));
-    if is_exact {
-        for (offset, job) in &taken {
-            assert_eq!(job.deliveries, saved[*offset].deliveries + 1, "the restored job {offset}");
-        }
-        let listed = |state: &str| {
-            let jobs =
-                dlog(&format!("queue jobs {QUEUE} --state {state} -o json")).ok().json_lines();
-            BTreeSet::from_iter(
-                jobs.iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
-            )
-        };
-        let waiting = [State::Delayed, State::Scheduled].map(|state| offsets_in(saved, state));
-        assert_eq!(listed("delayed"), BTreeSet::from_iter(waiting.concat()));
-        assert_eq!(listed("dead"), BTreeSet::from_iter(offsets_in(saved, State::Dead)));
+    for (offset, job) in &taken {
+        assert_eq!(job.deliveries, saved[*offset].deliveries + 1, "the restored job {offset}");
     }
+    let listed = |state: &str| {
+        let jobs = dlog(&format!("queue jobs {QUEUE} --state {state} -o json")).ok().json_lines();
+        BTreeSet::from_iter(
+            jobs.iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
+        )
+    };
+    let waiting = [State::Delayed, State::Scheduled].map(|state| offsets_in(saved, state));
+    assert_eq!(listed("delayed"), BTreeSet::from_iter(waiting.concat()));
+    assert_eq!(listed("dead"), BTreeSet::from_iter(offsets_in(saved, State::Dead)));
     dlog(&format!("queue accept {QUEUE}")).args(taken.values().map(|job| &job.receipt)).ok();
     dlog(&format!("queue delete {QUEUE} --yes")).ok();
 }

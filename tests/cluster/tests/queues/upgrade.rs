@@ -38,20 +38,6 @@ pub fn let_jobs_die(cluster: &Cluster, old: &Path, new: &Path) {
     reject(cluster, new);
 }
 
-/// What version 0.8 couldn't load is refused until the upgrade is finished.
-pub fn pause_and_hurry(cluster: &Cluster, is_finished: bool) {
-    ok(cluster, "topic create later --partitions 1 --if-not-exists --timeout 60s");
-    if !is_finished {
-        ok(cluster, "queue create later --topic later --delay-max 1d --timeout 60s");
-    }
-    cluster.produce_numbers("later --delay 1h --timeout 60s", 0..1);
-    for line in ["retry later --delayed --yes", "alter later --paused"] {
-        let ran = super::dlog(cluster, &format!("queue {line} --timeout 60s"));
-        assert_eq!(ran.stderr.contains("finish-upgrade"), !is_finished, "{ran}");
-        assert!(is_finished || ran.code != Some(0), "{ran}");
-    }
-}
-
 /// Retries the jobs of [`let_jobs_die`] in place, and lets them die again. An election can make a
 /// node write a second letter, which is sent back as a further job.
 pub fn retry_and_reject(cluster: &Cluster, binary: &Path) {

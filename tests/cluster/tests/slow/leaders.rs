@@ -78,13 +78,13 @@ fn a_node_with_a_new_address_gets_none_back_at_first() {
 
 /// The new node is the one between, and has the faults that version 0.8 doesn't know.
 #[test]
-fn beside_the_last_release_leaderships_come_to_rest() {
+fn beside_version_0_8_leaderships_come_to_rest() {
     /// Two rounds of a transfer for the balance and its undoing.
     const REST: Duration = Duration::from_secs(12);
-    let (Ok(released), Some(library)) = (binary::released(), clocks::library()) else {
-        return skip("leaders beside the last release", "it needs that binary, and libfaketime");
+    let (Ok(released), Some(library)) = (binary::older("0.8.0"), clocks::library()) else {
+        return skip("leaders beside version 0.8", "it needs that binary, and libfaketime");
     };
-    if !hosts::enter("slow::leaders::beside_the_last_release_leaderships_come_to_rest") {
+    if !hosts::enter("slow::leaders::beside_version_0_8_leaderships_come_to_rest") {
         return;
     }
     let turn = Turn::take("leaders-mixed");

@@ -23,7 +23,7 @@ fn the_last_release_reads_and_backs_up_gaps_and_transactions() {
 
 #[test]
 fn older_releases_read_and_back_up_gaps_and_transactions() {
-    for version in ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"] {
+    for version in ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"] {
         read_and_back_up(binary::older(version));
     }
 }

@@ -237,7 +237,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
                 .dlog(["cluster", "finish-upgrade"])
                 .run()
                 .expect_code(UNSAFE)
-                .expect_says(&["n2 runs dlog 0.8.0"]);
+                .expect_says(&["n2 runs dlog 0.9.0"]);
             administer(cluster, "mixed");
         }
     });
@@ -258,7 +258,6 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     assert_eq!(level(&cluster), before);
     assert_eq!([add_schema(&cluster, &old, "A"), add_schema(&cluster, &new, "B")], [1, 2]);
     crate::queues::upgrade::let_jobs_die(&cluster, &old, &new);
-    crate::queues::upgrade::pause_and_hurry(&cluster, false);
 
     replace_each(&mut cluster, &old, &mut producing, |_, _| {});
     assert_eq!(warnings(&cluster), [""; 0]);
@@ -281,7 +280,6 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     cluster.dlog(["cluster", "finish-upgrade"]).ok().expect_says(&["no upgrade to finish"]);
     assert_eq!([add_schema(&cluster, &new, "C"), add_schema(&cluster, &old, "D")], [3, 4]);
     crate::queues::upgrade::retry_and_reject(&cluster, &new);
-    crate::queues::upgrade::pause_and_hurry(&cluster, true);
     assert_refused(&mut cluster, &old);
     tier_more(&cluster, &input, 3, &old);
 
