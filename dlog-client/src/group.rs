@@ -19,7 +19,7 @@ use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::Stream;
 
-/// A stream of a topic's records that begins at the group's committed offsets. So a program can
+/// A reader of a topic's records that begins at the group's committed offsets. So a program can
 /// continue after a restart or a crash, or on another machine. A group has one reader at a time: a
 /// second one is refused. For several, use a [`SharedConsumer`](crate::SharedConsumer).
 ///
@@ -28,9 +28,14 @@ use tokio_stream::Stream;
 /// records are done. So each record is processed at least once: after a crash, the last records may
 /// come again.
 ///
-/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks`
-/// request records before the earlier ones are finished, so a crash would skip those. For them, use
-/// [`GroupConsumer::messages`].
+/// Finish each record before you ask for the next. For parallel work and for the adapters of
+/// streams, use [`GroupConsumer::messages`]. The consumer itself is no stream:
+///
+/// ```compile_fail
+/// fn adapt(consumer: dlog_client::GroupConsumer) -> impl tokio_stream::Stream {
+///     consumer
+/// }
+/// ```
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
 /// runtime lives. [`GroupConsumer::close`] waits until both have happened.
@@ -120,6 +125,16 @@ impl GroupConsumer {
         done.extend(self.last.take());
     }
 
+    /// As [`GroupConsumer::mark_done`], for the returned records of one partition that are before
+    /// the offset `next`.
+    pub fn mark_done_before(&mut self, partition: u32, next: Offset) {
+        let last = self.last.filter(|(last, _)| *last == partition).map(|(_, end)| end);
+        if let Some(end) = last.or_else(|| self.read.get(&partition).copied()) {
+            let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
+            done.insert(partition, next.min(end));
+        }
+    }
+
     /// As [`GroupConsumer::mark_done`], and returns once a majority has the offsets on disk.
     ///
     /// # Errors
@@ -195,7 +210,34 @@ impl GroupConsumer {
     /// group read them, unless [`OnGap`](crate::OnGap) says to continue; `group_in_use` if another
     /// reader has taken the group over.
     pub async fn next(&mut self) -> Option<Result<ConsumedRecord, Error>> {
-        std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+        std::future::poll_fn(|context| self.poll_record(context)).await
+    }
+
+    /// This is no `Stream`: its adapters ask ahead, and so would mark unfinished records as done.
+    fn poll_record(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<ConsumedRecord, Error>>> {
+        if self.is_lost {
+            return Poll::Ready(None);
+        }
+        if let Some((partition, next)) = self.last.take() {
+            if self.is_by_hand {
+                self.read.insert(partition, next);
+            } else {
+                self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next);
+            }
+        }
+        if let Poll::Ready(Some(error)) = self.lost.poll_recv(context) {
+            self.is_lost = true;
+            return Poll::Ready(Some(Err(error)));
+        }
+        let next = Pin::new(&mut self.consumer).poll_next(context);
+        self.pass_gaps();
+        if let Poll::Ready(Some(Ok(record))) = &next {
+            self.last = Some((record.partition, record.offset.plus(1)));
+        }
+        next
     }
 }
 
@@ -218,31 +260,4 @@ async fn ask(
     let (reply, answer) = oneshot::channel();
     let _ = commands.send(command(reply)).await;
     answer.await.unwrap_or_else(|_| Err(reader::lost("the group was lost before")))
-}
-
-impl Stream for GroupConsumer {
-    type Item = Result<ConsumedRecord, Error>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        if self.is_lost {
-            return Poll::Ready(None);
-        }
-        if let Some((partition, next)) = self.last.take() {
-            if self.is_by_hand {
-                self.read.insert(partition, next);
-            } else {
-                self.done.lock().unwrap_or_else(PoisonError::into_inner).insert(partition, next);
-            }
-        }
-        if let Poll::Ready(Some(error)) = self.lost.poll_recv(context) {
-            self.is_lost = true;
-            return Poll::Ready(Some(Err(error)));
-        }
-        let next = Pin::new(&mut self.consumer).poll_next(context);
-        self.pass_gaps();
-        if let Poll::Ready(Some(Ok(record))) = &next {
-            self.last = Some((record.partition, record.offset.plus(1)));
-        }
-        next
-    }
 }

@@ -25,13 +25,11 @@ use readers::Readers;
 use starts::{Found, Starts};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinHandle, JoinSet};
-use tokio_stream::Stream;
 use transactions::NextCommit;
 
 /// The pause before the start of a partition is looked up again.
@@ -66,9 +64,14 @@ pub enum Event {
 /// for a record, but partitions move only when it asks for the next. If one waits for five minutes,
 /// the member is [`Event::Lost`].
 ///
-/// **Don't poll ahead.** Adapters such as `buffer_unordered`, `for_each_concurrent` and `chunks`
-/// request records before the earlier ones are finished, so a crash would skip those. For them, use
-/// [`SharedConsumer::messages`].
+/// Finish each record before you ask for the next. For parallel work and for the adapters of
+/// streams, use [`SharedConsumer::messages`]. The consumer itself is no stream:
+///
+/// ```compile_fail
+/// fn adapt(consumer: dlog_client::SharedConsumer) -> impl tokio_stream::Stream {
+///     consumer
+/// }
+/// ```
 ///
 /// Dropping the consumer commits the offsets of done records and leaves the group, as long as the
 /// runtime lives. [`SharedConsumer::close`] waits until both have happened.
@@ -203,6 +206,17 @@ impl SharedConsumer {
         }
     }
 
+    /// As [`SharedConsumer::mark_done`], for the returned records of one partition that are before
+    /// the offset `next`.
+    pub fn mark_done_before(&mut self, topic: &str, partition: u32, next: Offset) {
+        let is_named = |it: &TopicPartition| it.partition == partition && *it.topic == *topic;
+        if self.next_commit.is_none()
+            && let Some((partition, end)) = self.read.iter().find(|(it, _)| is_named(it))
+        {
+            self.link.member().done(partition, next.min(*end));
+        }
+    }
+
     /// As [`SharedConsumer::mark_done`], and returns once a majority has the offsets on disk.
     ///
     /// # Errors
@@ -243,7 +257,21 @@ impl SharedConsumer {
     /// Those of [`Consumer::next`], apart from `unknown_topic`: the partitions of a deleted topic
     /// are revoked. Also `permission_denied`, and `group_in_use` if the member can't join again.
     pub async fn next(&mut self) -> Option<Result<Event, Error>> {
-        std::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
+        std::future::poll_fn(|context| self.poll_next(context)).await
+    }
+
+    /// This is no `Stream`: its adapters ask ahead, and so would mark unfinished records as done.
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Event, Error>>> {
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        if !self.is_by_hand {
+            self.mark_done();
+        }
+        self.release_revoked();
+        let next = ready!(self.poll_event(context)).transpose();
+        self.has_ended = !matches!(next, Some(Ok(_)));
+        Poll::Ready(next)
     }
 
     fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Event>, Error>> {
@@ -379,23 +407,5 @@ impl SharedConsumer {
         }
         self.link.member().release();
         self.link.commit_now.notify_one();
-    }
-}
-
-impl Stream for SharedConsumer {
-    type Item = Result<Event, Error>;
-
-    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = self.get_mut();
-        if this.has_ended {
-            return Poll::Ready(None);
-        }
-        if !this.is_by_hand {
-            this.mark_done();
-        }
-        this.release_revoked();
-        let next = ready!(this.poll_event(context)).transpose();
-        this.has_ended = !matches!(next, Some(Ok(_)));
-        Poll::Ready(next)
     }
 }
