@@ -10,6 +10,7 @@ mod cli_verbs;
 mod clocks;
 mod compaction;
 mod compression;
+mod consume_commits;
 mod consume_ends;
 mod consume_gap;
 mod consume_linearizable;

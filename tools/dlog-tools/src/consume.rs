@@ -2,7 +2,9 @@
 
 mod conditions;
 mod decode;
+mod outlet;
 mod printer;
+mod progress;
 pub mod sink;
 mod source;
 
@@ -22,6 +24,7 @@ use dlog_format::records::range::{From, To};
 use dlog_format::schemas::Registry;
 use dlog_format::schemas::settings::DecodeArgs;
 use dlog_format::{out, units};
+use outlet::Outlet;
 use printer::Printer;
 use source::Source;
 use std::collections::BTreeSet;
@@ -37,8 +40,8 @@ pub struct ConsumeArgs {
     #[arg(short, long, value_name = "N")]
     partition: Option<u32>,
     /// Read as this consumer group: resume at its committed offsets, and commit the records that
-    /// are printed. Without --share, no other consumer can use the group at the same time. --from
-    /// applies only to partitions without a committed offset
+    /// were written, or that the reader of a pipe has taken. Without --share, no other consumer can
+    /// use the group at the same time. --from applies only to partitions without a committed offset
     #[arg(short, long, value_name = "NAME")]
     group: Option<String>,
     /// Share the group with other consumers: each reads some of the partitions, and takes over from
@@ -282,24 +285,26 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             consumer = opening => consumer?,
             () = stop.cancelled() => return Ok(Exit::Interrupted),
         };
-        printer::warn(&mut consumer);
+        consumer.warn();
         let patience = (!args.follow).then(|| args.client.timeout());
         let schemas = registry.map(|registry| schema::open(&registry, &client, patience));
         let mut decoder = schemas
             .zip(filter)
             .map(|(schemas, filter)| Decoder::new(&args.decode, schemas, file, &filter));
-        let mut printer =
-            Printer::new(format, selection, std::io::stdout(), args.count.unwrap_or(u64::MAX));
+        let outlet = out::check(Outlet::stdout())?;
+        let mut printer = Printer::new(format, selection, outlet, args.count.unwrap_or(u64::MAX));
         printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;
         // Records are printed before any message.
-        out::check(printer.sink.flush())?;
-        printer::warn(&mut consumer);
+        let finished = printer.finish(&mut consumer, &stop).await;
+        consumer.warn();
         decoder.iter().for_each(Decoder::print_summary);
-        consumer.close(printer.unprinted).await.context(
+        consumer.close().await.context(
             "the printed records may not have been committed, and may be delivered again",
         )?;
+        finished?;
         result
+            .map(|exit| if stop.is_cancelled() { Exit::Interrupted } else { exit })
             .with_context(|| format!("can't continue reading topic {topic}"))
             .inspect_err(|error| tell_gap(&args, error))
     })

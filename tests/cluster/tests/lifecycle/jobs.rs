@@ -163,8 +163,7 @@ pub fn start(jobs: &[Job]) -> usize {
 }
 
 /// A restored queue delivers the jobs that were ready or locked, and keeps the delayed and dead ones.
-/// If its backup has only the start, it delivers every job from there on whose record is due. It is
-/// then deleted for the next restore.
+/// It is then deleted for the next restore.
 pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
     if saved.is_empty() {
         return;

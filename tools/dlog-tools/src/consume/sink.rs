@@ -23,6 +23,10 @@ impl<W: Write> Sink<W> {
         &mut self.buffer
     }
 
+    pub fn out(&mut self) -> &mut W {
+        &mut self.out
+    }
+
     /// Whether something waits to be written.
     pub fn is_dirty(&self) -> bool {
         !self.buffer.is_empty()

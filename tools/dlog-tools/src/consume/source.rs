@@ -1,9 +1,10 @@
 //! The source of `dlog consume`: a plain consumer, or a member of a consumer group.
 
+use super::progress::Mark;
 use dlog_client::encryption::Decryption;
 use dlog_client::{
-    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, Offset,
-    SharedConsumer, SharedOptions, Start,
+    Client, ConsumedRecord, Consumer, ConsumerOptions, Error, Event, GroupConsumer, SharedConsumer,
+    SharedOptions,
 };
 use dlog_format::out;
 use std::collections::VecDeque;
@@ -12,9 +13,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio_stream::Stream;
 
+/// The consumers of the topics that aren't read to their ends yet.
+type Topics = VecDeque<(Arc<str>, Box<Consumer>)>;
+
 pub enum Source {
     /// No consumer group, so no offsets are committed. The topics take turns.
-    Plain(VecDeque<(Arc<str>, Box<Consumer>)>),
+    Plain(Topics),
     /// Commits the offsets of printed records.
     Group(Arc<str>, Box<GroupConsumer>),
     /// The same, for the partitions that the group's coordinator assigns.
@@ -24,7 +28,7 @@ pub enum Source {
 pub enum Step {
     /// A record and its topic.
     Record(Arc<str>, ConsumedRecord),
-    /// Partitions move. The records so far must be printed and marked before the next step.
+    /// Partitions move. The records so far must have arrived and be marked before the next step.
     Flush,
 }
 
@@ -77,19 +81,30 @@ impl Source {
         })
     }
 
-    /// Warnings that weren't returned yet.
-    pub fn take_warnings(&mut self) -> Vec<String> {
+    /// Prints the warnings that have come since the last call.
+    pub fn warn(&mut self) {
         match self {
-            Source::Plain(all) => {
-                all.iter_mut().flat_map(|(_, consumer)| consumer.take_warnings()).collect()
-            }
-            Source::Group(_, consumer) => consumer.take_warnings(),
-            Source::Shared(consumer) => consumer.take_warnings(),
+            Source::Plain(all) => all.iter_mut().for_each(|(_, it)| warn(it.take_warnings())),
+            Source::Group(_, consumer) => warn(consumer.take_warnings()),
+            Source::Shared(consumer) => warn(consumer.take_warnings()),
         }
     }
 
-    /// Marks all records so far as printed, so that they can be committed.
-    pub fn mark_printed(&mut self) {
+    pub fn commits(&self) -> bool {
+        !matches!(self, Source::Plain(_))
+    }
+
+    /// Lets the group commit up to this mark.
+    pub fn mark(&mut self, Mark { topic, partition, next, .. }: Mark) {
+        match self {
+            Source::Plain(_) => {}
+            Source::Group(_, consumer) => consumer.mark_done_before(partition, next),
+            Source::Shared(consumer) => consumer.mark_done_before(&topic, partition, next),
+        }
+    }
+
+    /// Lets the group commit all records so far, and the gaps after them.
+    pub fn mark_all(&mut self) {
         match self {
             Source::Plain(_) => {}
             Source::Group(_, consumer) => consumer.mark_done(),
@@ -97,57 +112,53 @@ impl Source {
         }
     }
 
-    /// Commits the records so far, and closes the consumer. If the last one is `unprinted`, the
-    /// group stays before it: right there, or else at the last mark.
+    /// Commits the marked records, and closes the consumer.
     ///
     /// # Errors
     /// If the commit fails.
-    pub async fn close(mut self, unprinted: Option<(u32, Offset)>) -> Result<(), Error> {
-        let may_mark = match (&mut self, unprinted) {
-            (_, None) => true,
-            (Source::Group(_, group), Some((partition, at))) => {
-                group.seek(partition, Start::Offset(at)).await.is_ok()
-            }
-            _ => false,
-        };
-        if may_mark {
-            self.mark_printed();
-        }
+    pub async fn close(self) -> Result<(), Error> {
         match self {
             Source::Plain(_) => Ok(()),
             Source::Group(_, consumer) => consumer.close().await,
             Source::Shared(consumer) => consumer.close().await,
         }
     }
-}
 
-impl Stream for Source {
-    type Item = Result<Step, Error>;
-
-    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let record = |topic: &Arc<str>, record| Step::Record(Arc::clone(topic), record);
-        match self.get_mut() {
-            Source::Plain(all) => {
-                let mut nothing = Poll::Ready(None);
-                for _ in 0..all.len() {
-                    if all.len() > 1 {
-                        all.rotate_left(1);
-                    }
-                    let (topic, consumer) = &mut all[0];
-                    match Pin::new(consumer).poll_next(context) {
-                        Poll::Pending => nothing = Poll::Pending,
-                        Poll::Ready(None) => {}
-                        next => return next.map_ok(|it| record(topic, it)),
-                    }
-                }
-                nothing
-            }
+    /// `None` at the end. Safe to cancel.
+    pub async fn next(&mut self) -> Option<Result<Step, Error>> {
+        match self {
+            Source::Plain(all) => std::future::poll_fn(|context| poll_turn(all, context)).await,
             Source::Group(topic, consumer) => {
-                Pin::new(consumer).poll_next(context).map_ok(|it| record(topic, it))
+                Some(consumer.next().await?.map(|record| Step::Record(Arc::clone(topic), record)))
             }
-            Source::Shared(consumer) => Pin::new(consumer).poll_next(context).map_ok(step),
+            Source::Shared(consumer) => Some(consumer.next().await?.map(step)),
         }
     }
+}
+
+fn warn(warnings: Vec<String>) {
+    warnings.into_iter().for_each(|warning| out::note(format!("warning: {warning}")));
+}
+
+/// The next record of the first topic in turn that has one.
+fn poll_turn(all: &mut Topics, context: &mut Context<'_>) -> Poll<Option<Result<Step, Error>>> {
+    for _ in 0..all.len() {
+        if all.len() > 1 {
+            all.rotate_left(1);
+        }
+        let (topic, consumer) = &mut all[0];
+        match Pin::new(&mut *consumer).poll_next(context) {
+            Poll::Pending => {}
+            // Each further poll of it would use some of the task's budget, and starve the others.
+            Poll::Ready(None) => {
+                warn(consumer.take_warnings());
+                all.pop_front();
+                all.rotate_right(all.len().min(1));
+            }
+            next => return next.map_ok(|record| Step::Record(Arc::clone(topic), record)),
+        }
+    }
+    if all.is_empty() { Poll::Ready(None) } else { Poll::Pending }
 }
 
 fn step(event: Event) -> Step {
