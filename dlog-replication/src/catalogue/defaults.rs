@@ -273,7 +273,7 @@ mod tests {
     fn expirations_are_set_and_reset_one_by_one() {
         let mut catalogue = cluster(&["", "", ""]);
         for (pairs, minutes) in [
-            ("partitions=2", [10_080, 1440]),
+            ("partitions=2", [0, 1440]),
             ("offsets.retention.minutes=90d", [129_600, 1440]),
             ("producer.id.expiration.ms=900000", [129_600, 15]),
             ("offsets.retention.minutes=5 producer.id.expiration.ms=", [5, 1440]),
@@ -283,7 +283,7 @@ mod tests {
                 .expect("its own entries")
                 .expirations();
             assert_eq!(
-                [all.of_offsets(), all.of_producers()].map(|time| time.as_secs() / 60),
+                [all.of_offsets().unwrap_or_default(), all.of_producers()].map(|time| time.as_secs() / 60),
                 minutes,
                 "{pairs}"
             );

@@ -10,8 +10,7 @@ pub const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 pub const PRODUCER_EXPIRATION: &str = "producer.id.expiration.ms";
 
 const MINUTE_MS: u64 = 60_000;
-/// Kafka's defaults.
-const OFFSETS_MINUTES_DEFAULT: u32 = 7 * 24 * 60;
+/// Kafka's default.
 const PRODUCERS_MS_DEFAULT: u32 = 24 * 3_600_000;
 /// A producer may repeat a batch for so long.
 const PRODUCERS_MS_MIN: u64 = 15 * MINUTE_MS;
@@ -26,9 +25,10 @@ pub struct Expirations {
 }
 
 impl Expirations {
-    /// How long a group keeps the offsets of a topic that none of its members reads.
-    pub fn of_offsets(self) -> Duration {
-        Duration::from_mins(self.offsets_minutes.unwrap_or(OFFSETS_MINUTES_DEFAULT).into())
+    /// How long a group keeps the offsets of a topic that none of its members reads. `None` is for
+    /// ever, as records are kept unless somebody limits them.
+    pub fn of_offsets(self) -> Option<Duration> {
+        self.offsets_minutes.map(|minutes| Duration::from_mins(minutes.into()))
     }
 
     /// How long a partition remembers a producer after its last batch.

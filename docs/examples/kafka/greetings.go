@@ -23,7 +23,8 @@ func main() {
 	settings.Producer.Return.Successes = true
 	settings.Consumer.Offsets.Initial = sarama.OffsetOldest
 	// Old releases commit in a way that is gone since Kafka 4, unless this is set.
-	settings.Consumer.Offsets.Retention = 7 * 24 * time.Hour
+	// The group's offsets expire after this time.
+	settings.Consumer.Offsets.Retention = 100 * 365 * 24 * time.Hour
 
 	producer, err := sarama.NewSyncProducer([]string{server}, settings)
 	check(err)

@@ -104,9 +104,9 @@ pub trait Environment {
     fn topic_name(&self, _topic: TopicId) -> Option<String> {
         None
     }
-    /// How long offsets are kept that no member reads.
-    fn offsets_retention(&self) -> Duration {
-        Duration::from_hours(7 * 24)
+    /// How long offsets are kept that no member reads. `None` is for ever.
+    fn offsets_retention(&self) -> Option<Duration> {
+        None
     }
     /// Whether what has expired at this time may be deleted. The node may first have to confirm
     /// [`Environment::offsets_retention`], and then calls [`crate::driver::Driver::expire_now`].

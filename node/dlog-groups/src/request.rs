@@ -182,15 +182,17 @@ pub struct CommittedOffset {
 }
 
 impl CommittedOffset {
+    /// How long it is kept under the cluster's retention. `None` is for ever.
+    pub fn kept_ms(&self, of_cluster: Option<Duration>) -> Option<u64> {
+        self.retention_ms.or_else(|| of_cluster.map(|time| time.as_millis() as u64))
+    }
+
     /// When it expires, if its group stays as it is. `empty_since_ms` is `None` for a group with
     /// members.
-    pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Duration) -> Option<i64> {
+    pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Option<Duration>) -> Option<i64> {
         // Clients outside the group can commit while it is empty.
         let since = empty_since_ms.or(self.left_ms)?.max(self.at_ms);
-        Some(
-            since
-                .saturating_add_unsigned(self.retention_ms.unwrap_or(retention.as_millis() as u64)),
-        )
+        Some(since.saturating_add_unsigned(self.kept_ms(retention)?))
     }
 
     /// The next offset to read. `None` for a negative one, which Kafka's clients commit to reset a

@@ -102,7 +102,8 @@ fn timeouts(context: &NodeContext) -> [Config; 2] {
 }
 
 fn expirations(all: Expirations) -> [Config; 2] {
-    let minutes = all.of_offsets().as_secs() / 60;
+    // Kafka has no value for "for ever", so its greatest one stands for that.
+    let minutes = all.offsets_minutes.unwrap_or(i32::MAX as u32);
     let ms = all.of_producers().as_millis();
     let offsets = fixed(
         OFFSETS_RETENTION,

@@ -1,4 +1,5 @@
-//! Deletes the offsets that nobody has read for the retention time, and then their groups.
+//! Deletes the offsets that nobody has read for their retention time, if they have one, and the
+//! groups without offsets.
 
 use super::{Coordinator, Outcome};
 use crate::committed_offsets;
@@ -9,6 +10,10 @@ use crate::message::Message;
 use crate::request::{CONSUMER, CommittedOffset, PhaseName};
 use crate::state::{encode_offset, offset_key};
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a group without members and offsets is listed, unless the cluster has a retention.
+const UNUSED_GROUP_KEPT: Duration = Duration::from_hours(7 * 24);
 
 /// Who may still need a group's offsets.
 enum Readers {
@@ -48,10 +53,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 group.set_empty_since(now.wall_ms());
             }
             let is_left = search.expire_offsets(&name, &readers, outcome);
-            if !is_left
-                && search
-                    .has_expired(since.saturating_add(node.offsets_retention().as_millis() as i64))
-            {
+            let kept = node.offsets_retention().unwrap_or(UNUSED_GROUP_KEPT);
+            if !is_left && search.has_expired(since.saturating_add(kept.as_millis() as i64)) {
                 self.forget(&name, &mut outcome.changes);
             }
         }

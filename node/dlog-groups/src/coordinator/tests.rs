@@ -43,6 +43,10 @@ struct Node<'a> {
 }
 
 impl Environment for Node<'_> {
+    fn offsets_retention(&self) -> Option<Duration> {
+        Some(Duration::from_hours(7 * 24))
+    }
+
     fn state(&self) -> &impl StateView {
         self.state
     }

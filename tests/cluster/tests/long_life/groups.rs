@@ -1,4 +1,4 @@
-//! No group expires unannounced, and abandoned groups hide no running one.
+//! No group expires unasked or unannounced, and abandoned groups hide no running one.
 
 use super::calendar::{Calendar, DAY};
 use super::{QUICK_EXPIRY, dlog};
@@ -48,17 +48,15 @@ fn expire_after_a_warning_by_the_setting_or_their_own_retention() {
         &["t".into()],
         (90 * DAY).as_millis() as i64,
     );
+    commit(&mut Kafka::to(&cluster.nodes[0]), "hasty", &["t".into()], DAY.as_millis() as i64);
 
-    calendar.restart_after(&mut cluster, 4 * DAY);
+    // The search that deletes this group has looked at the others too.
+    calendar.restart_after(&mut cluster, 8 * DAY);
     wait_groups(&cluster, &["done", "monthly", "patient"]);
     let trim = dlog(&cluster, "topic trim t --finished --dry-run").ok();
-    trim.expect_says(&[
-        "no consumer runs in group monthly, group patient;",
-        "offsets.retention.minutes",
-    ]);
-    let warnings = cluster.reasons("group_expires");
-    assert!(warnings.len() == 1 && warnings[0]["subject"] == "group monthly", "{warnings:?}");
-    dlog(&cluster, "cluster defaults --config offsets.retention.minutes=40d").ok();
+    trim.expect_says(&["records stay for group patient", "dlog group delete patient --topic t"]);
+    assert_eq!(cluster.reasons("group_expires").len(), 0);
+    dlog(&cluster, "cluster defaults --config offsets.retention.minutes=40d --yes").ok();
 
     calendar.restart_after(&mut cluster, 30 * DAY);
     assert!(

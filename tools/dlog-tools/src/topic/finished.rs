@@ -5,7 +5,7 @@ use crate::queue_losses::{Queues, dead_jobs, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
 use dlog_client::queue::{QueueDescription, QueuePartition};
 use dlog_client::{Admin, Client, Error};
-use dlog_core::text::{command, escape};
+use dlog_core::text::{command, escape, flag};
 use dlog_format::units;
 use std::collections::BTreeMap;
 
@@ -15,9 +15,8 @@ type Starts = BTreeMap<u32, u64>;
 /// The queues and groups of a topic, by their names in messages.
 pub struct Readers {
     starts: BTreeMap<String, Starts>,
-    /// The groups with unread records and no members. They hold those only until their offsets
-    /// expire.
-    pub paused: Vec<String>,
+    /// For each group without members, a sentence that says how to let go of its records.
+    idle: BTreeMap<String, String>,
     /// By reader and partition, the delayed job that holds a queue's start, in a sentence.
     delayed: BTreeMap<(String, u32), String>,
 }
@@ -54,7 +53,7 @@ impl Readers {
             }
         }
         let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
-        let mut paused = Vec::new();
+        let mut idle = BTreeMap::new();
         for group in groups.iter().filter(|group| group.kind != dlog_core::queue::KIND) {
             let name = format!("group {}", escape(&group.group));
             let described = admin.describe_group(&group.group).await;
@@ -63,8 +62,10 @@ impl Readers {
                 .positions;
             let own =
                 positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
-            if group.members == 0 && group.lag_records != Some(0) {
-                paused.push(name.clone());
+            if group.members == 0 {
+                let delete = command("dlog group delete", &[&group.group], &flag("--topic", topic));
+                let advice = format!("no consumer runs in {name}; if it is abandoned, run `{delete}`");
+                idle.insert(name.clone(), advice);
             }
             readers.insert(name, own.map(|it| (it.partition, it.offset)).collect());
         }
@@ -72,7 +73,12 @@ impl Readers {
             !readers.is_empty(),
             "it has no queue and no group, so nothing counts as finished; use --to"
         );
-        Ok(Readers { starts: readers, paused, delayed })
+        Ok(Readers { starts: readers, idle, delayed })
+    }
+
+    /// What to do about this reader, if it is a group without members.
+    pub fn advice(&self, reader: &str) -> Option<&str> {
+        self.idle.get(reader).map(String::as_str)
     }
 
     /// Names the delayed job for which that reader needs the records of a partition.

@@ -173,17 +173,11 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
         cuts.extend((cut.to > cut.log_start).then_some(cut));
     }
     if !slowest.is_empty() {
-        out::note(format!("records stay for {}", Vec::from_iter(slowest).join(", ")));
+        out::note(format!("records stay for {}", Vec::from_iter(slowest.iter().copied()).join(", ")));
     }
     if let Some(readers) = &readers {
         marks.iter().filter_map(|marks| readers.delayed_job(marks.partition)).for_each(out::note);
-    }
-    if let Some(Readers { paused, .. }) = readers.filter(|readers| !readers.paused.is_empty()) {
-        out::note(format!(
-            "warning: no consumer runs in {}; once the offsets of such a group expire \
-             (offsets.retention.minutes), --finished deletes its unread records",
-            paused.join(", ")
-        ));
+        slowest.iter().filter_map(|reader| readers.advice(reader)).for_each(out::note);
     }
     Ok(cuts)
 }

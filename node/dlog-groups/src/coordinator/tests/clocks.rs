@@ -58,6 +58,10 @@ fn with_offsets(retentions_ms: [Option<u64>; 2]) -> World {
 fn offsets_and_their_group_stay_until_the_node_allows_their_expiry() {
     struct Doubting<'a>(&'a Map, Cell<Option<i64>>);
     impl Environment for Doubting<'_> {
+        fn offsets_retention(&self) -> Option<Duration> {
+            Some(Duration::from_hours(7 * 24))
+        }
+
         fn state(&self) -> &impl StateView {
             self.0
         }

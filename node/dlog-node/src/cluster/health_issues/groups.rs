@@ -5,13 +5,17 @@ use crate::base::clock::show_time;
 use crate::state::context::NodeContext;
 use crate::state::groups::TopicLag;
 use crate::state::groups::waiting::Joiner;
+use dlog_core::limits::COORDINATORS;
 use dlog_core::text;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A shorter wait may be part of a restart.
 const WAITED_MIN: Duration = Duration::from_secs(5);
+/// So many groups without members in a cluster are a sign of programs that invent names.
+const IDLE_GROUPS_MAX: usize = 10_000;
 
 pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let lags = context.groups.lags();
@@ -24,8 +28,33 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     // The nodes share the limit, so that the abandoned groups of one don't hide the running ones of
     // another.
     let most = (REASONS_PER_CODE_MAX / context.catalogue().nodes().count().max(1)).max(1);
-    [first(&lost, most, lost_records), first(&expiring, most, expires), waiting(context, most)]
-        .concat()
+    let mut issues = first(&lost, most, lost_records);
+    issues.extend(first(&expiring, most, expires));
+    issues.extend(waiting(context, most));
+    let coordinators = context.groups.led_states(context).len();
+    issues.extend(too_many_idle(context.config.name.as_str(), &lags, coordinators));
+    issues
+}
+
+/// Names are spread evenly over the coordinators, so the groups of this node tell the cluster's.
+fn too_many_idle(node: &str, lags: &[TopicLag], coordinators: usize) -> Option<NodeTrouble> {
+    let groups = |is_read: bool| {
+        let lags = lags.iter().filter(move |lag| lag.is_read == is_read);
+        BTreeSet::from_iter(lags.map(|lag| lag.group.as_str()))
+    };
+    let idle = groups(false).difference(&groups(true)).count();
+    let in_cluster = (idle * COORDINATORS as usize).checked_div(coordinators)?;
+    (in_cluster > IDLE_GROUPS_MAX).then(|| NodeTrouble {
+        code: "too_many_idle_groups".into(),
+        subject: node.into(),
+        detail: format!(
+            "it coordinates {idle} of about {in_cluster} groups that have offsets and no consumer"
+        ),
+        next: "delete the abandoned ones with `dlog group delete`, or let their offsets expire with \
+               `dlog cluster defaults --config offsets.retention.minutes=90d --yes`"
+            .into(),
+        warning: true,
+    })
 }
 
 /// One warning for each group.
@@ -112,4 +141,25 @@ fn if_abandoned(TopicLag { group, topic, .. }: &TopicLag) -> String {
         "if it no longer needs the topic, run `{}`",
         text::command("dlog group delete", &[group], &text::flag("--topic", topic))
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn idle_groups_count_once_and_by_the_share_of_the_coordinators() {
+        let lag = |number: usize, is_read| TopicLag {
+            group: number.to_string(),
+            is_read,
+            ..TopicLag::default()
+        };
+        let mut lags = Vec::from_iter((0..10_002).map(|number| lag(number % 5_001, false)));
+        assert_eq!(too_many_idle("n1", &lags, 32), None);
+        assert_eq!(too_many_idle("n1", &lags, 0), None);
+        let warning = too_many_idle("n1", &lags, 16).expect("too many");
+        assert!(warning.detail.contains("5001 of about 10002"), "{warning:?}");
+        lags.push(lag(0, true));
+        assert_eq!(too_many_idle("n1", &lags, 16), None);
+    }
 }

@@ -49,7 +49,7 @@ impl Activity {
         let retention = catalogue.expirations().of_offsets();
         let if_soon = |offset: &CommittedOffset| {
             let warned_ms =
-                WARNED_MS_MAX.min(offset.retention_ms.unwrap_or(retention.as_millis() as u64) / 2);
+                WARNED_MS_MAX.min(offset.kept_ms(retention)? / 2);
             offset
                 .expires_ms(empty_since_ms, retention)
                 .filter(|at| at.saturating_sub_unsigned(warned_ms) <= now_ms)

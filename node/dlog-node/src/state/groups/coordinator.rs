@@ -73,7 +73,7 @@ impl Environment for Task {
         self.catalogue.borrow().topic(topic).map(|info| info.name.to_string())
     }
 
-    fn offsets_retention(&self) -> Duration {
+    fn offsets_retention(&self) -> Option<Duration> {
         self.catalogue.borrow().expirations().of_offsets()
     }
 

@@ -39,7 +39,7 @@ impl OffsetExpiry {
         self: &Arc<Self>,
         replicas: &Arc<Replicas>,
         expires_ms: i64,
-        (now_ms, retention): (i64, Duration),
+        (now_ms, retention): (i64, Option<Duration>),
     ) -> bool {
         let mut state = self.state.lock().expect("no holder panics");
         match &*state {
@@ -55,7 +55,7 @@ impl OffsetExpiry {
         }
     }
 
-    async fn ask(self: Arc<Self>, replicas: Arc<Replicas>, now_ms: i64, retention: Duration) {
+    async fn ask(self: Arc<Self>, replicas: Arc<Replicas>, now_ms: i64, retention: Option<Duration>) {
         let read = |catalogue: &Catalogue| Some(catalogue.expirations().of_offsets());
         let state = match replicas.confirm_unchanged(now_ms, retention, read).await {
             Ok(until_ms) => State::Confirmed { until_ms, at: Instant::now(), is_new: true },
