@@ -57,6 +57,7 @@ pub mod unique_id;
 pub mod units;
 pub mod varint;
 pub mod write;
+mod zstd_window;
 
 pub use acks::Acks;
 pub use batch::{BatchBuilder, BatchError, BatchHeader, BatchLimits, ProducerSequence};

@@ -8,27 +8,21 @@
 //! | lz4 | linked blocks | Java |
 //! | lz4 | a match near the end of a block | Java and librdkafka |
 //! | zstd | a window above 128 MiB | Java and kafka-python; from 1 GiB on also the clients in Go |
+//! | zstd | a match from beyond its window | Java |
 //!
 //! All of them read the other options. `test_kafka_frames.py` tries them.
 
 use crate::batch::{BATCH_HEADER_BYTES, BatchError, BatchHeader};
 use crate::batch_builder::with_body;
 use crate::codec_check::GZIP_START;
-use crate::limits::MIB;
-use crate::{Codec, SizeClass, lz4, snappy};
+use crate::{Codec, SizeClass, lz4, snappy, zstd_window};
 use bytes::Bytes;
 use std::io;
-use zstd::zstd_safe;
 
 /// Go's gzip reads a name and a comment into 512 bytes, with their last zero.
 const GZIP_TEXT_BYTES_MAX: usize = 511;
 /// The bits of a gzip header's fourth byte that announce a name and a comment.
 const GZIP_HAS_TEXTS: u8 = 0x18;
-const ZSTD_MAGIC: [u8; 4] = zstd_safe::MAGICNUMBER.to_le_bytes();
-/// The bit of a zstd frame's descriptor which says that its content is its window.
-const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
-/// The default limit of zstd's streaming decoder.
-const ZSTD_WINDOW_BYTES_MAX: u64 = 128 * MIB as u64;
 
 /// Whether [`made_portable`] may change a batch whose records are valid. It decompresses nothing.
 pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
@@ -41,7 +35,7 @@ pub fn may_be_unportable(header: &BatchHeader, batch: &[u8]) -> bool {
             body[3] & GZIP_HAS_TEXTS != 0 || memchr::memmem::find(&body[1..], &GZIP_START).is_some()
         }
         Codec::Lz4 => lz4::has_linked_blocks(body) || lz4::has_late_match(body),
-        Codec::Zstd => has_large_window(body),
+        Codec::Zstd => zstd_window::is_too_large(body) || zstd_window::may_be_too_small(body),
     }
 }
 
@@ -67,12 +61,13 @@ pub fn made_portable(
         return Ok(None);
     }
     let mut bytes = vec![0; BATCH_HEADER_BYTES];
+    if codec == Codec::Zstd && !zstd_window::is_too_large(body) {
+        bytes.extend_from_slice(body);
+        let is_changed = zstd_window::widen(&mut bytes[BATCH_HEADER_BYTES..], records.len());
+        return Ok(is_changed.then(|| with_body(header, codec, bytes)));
+    }
     codec.compress_anew(&records, &mut bytes)?;
     if bytes.len() > class.batch_bytes_max() {
-        // Version 0.8 has acknowledged such a batch, and only some decoders refuse it.
-        if codec == Codec::Lz4 && !lz4::has_linked_blocks(body) {
-            return Ok(None);
-        }
         return Err(BatchError::TooLarge { bytes: bytes.len(), max: class.batch_bytes_max() });
     }
     Ok(Some(with_body(header, codec, bytes)))
@@ -87,29 +82,11 @@ fn is_one_plain_member(body: &[u8]) -> bool {
     is_read && !has_long_text && decoder.get_ref().is_empty()
 }
 
-fn has_large_window(mut frames: &[u8]) -> bool {
-    while let Ok(bytes @ 1..) = zstd_safe::find_frame_compressed_size(frames) {
-        // A skippable frame has another magic number, and a single segment is within the limit on
-        // records.
-        if let Some([descriptor, window, ..]) = frames.strip_prefix(&ZSTD_MAGIC)
-            && descriptor & ZSTD_SINGLE_SEGMENT == 0
-        {
-            let base = 1_u64 << (10 + (window >> 3));
-            if base + base / 8 * u64::from(window & 7) > ZSTD_WINDOW_BYTES_MAX {
-                return true;
-            }
-        }
-        frames = &frames[bytes..];
-    }
-    false
-}
-
-const _: () = assert!(crate::limits::DECOMPRESSED_BYTES_MAX as u64 <= ZSTD_WINDOW_BYTES_MAX);
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::batch::validate_records;
+    use crate::limits::MIB;
     use crate::{BatchBuilder, ProducerId, Record, TimestampMs};
     use lz4_flex::frame::{BlockMode, FrameEncoder, FrameInfo};
     use std::io::Write;
@@ -139,7 +116,7 @@ mod tests {
         // Only an encoder that doesn't know the size writes a window.
         let mut encoder = zstd::Encoder::new(Vec::new(), 3).expect("in memory");
         let mut frame = encoder.write_all(records).and_then(|()| encoder.finish()).expect("fits");
-        assert_eq!(frame[4] & ZSTD_SINGLE_SEGMENT, 0);
+        assert_eq!(frame[4] & zstd_window::SINGLE_SEGMENT, 0);
         frame[5] = window;
         frame
     }
@@ -185,6 +162,49 @@ mod tests {
         assert!(header.codec().decompress(body, MIB * 8).is_ok_and(|plain| plain == records));
         let with_same_body = with_body(sent, sent.codec(), stored.to_vec());
         assert!(with_same_body == stored, "the header's other fields stay");
+    }
+
+    /// Its last record repeats the first, after more than a megabyte.
+    fn far_repeat() -> (BatchHeader, Bytes) {
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut noise =
+            |bytes| Bytes::from_iter(std::iter::repeat_with(|| random.u8(..)).take(bytes));
+        let repeated = noise(100_000);
+        let mut builder = BatchBuilder::new(Codec::None);
+        for value in [repeated.clone(), vec![0; MIB].into(), repeated] {
+            builder.push(&Record::new(TimestampMs(1), value)).expect("fits");
+        }
+        let plain = builder.build().expect("records");
+        (BatchHeader::decode(&plain).expect("a batch"), plain.slice(BATCH_HEADER_BYTES..))
+    }
+
+    #[test]
+    fn a_zstd_frame_that_refers_beyond_its_window_gets_a_wider_one() {
+        let (header, records) = far_repeat();
+        let window_of_128_kib = 7 << 3;
+        let body = zstd(&records, window_of_128_kib);
+        assert!(zstd::decode_all(&body[..]).is_err(), "Java has this streaming decoder");
+        let sent = with_body(&header, Codec::Zstd, [&[0; BATCH_HEADER_BYTES][..], &body].concat());
+        let header = validate_records(&sent).expect("dlog reads it in one pass");
+        let stored = made_portable(&header, &sent, SizeClass::Standard, usize::MAX);
+        let stored = stored.expect("valid").expect("changed");
+        assert_is_portable(&stored, &header, &records);
+        assert!(zstd::decode_all(&stored[BATCH_HEADER_BYTES..]).is_ok_and(|it| it == records));
+    }
+
+    #[test]
+    fn an_lz4_batch_with_a_late_match_is_refused_if_it_would_be_too_large() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let noise = Vec::from_iter(std::iter::repeat_with(|| random.u8(..)).take(8 * MIB));
+        let mut body = lz4(&noise, BlockMode::Independent);
+        let end_mark = body.split_off(body.len() - 4);
+        // A block of six bytes: a literal, a match of eight bytes, and only one more literal.
+        body.extend([6, 0, 0, 0, 0x14, b'a', 1, 0, 0x10, b'b'].into_iter().chain(end_mark));
+        let header = BatchHeader::decode(&built(Codec::None)).expect("a batch");
+        let sent = with_body(&header, Codec::Lz4, [&[0; BATCH_HEADER_BYTES][..], &body].concat());
+        let header = BatchHeader::decode(&sent).expect("a batch");
+        let stored = made_portable(&header, &sent, SizeClass::Standard, usize::MAX);
+        assert!(matches!(stored, Err(BatchError::TooLarge { .. })), "{:?}", stored.map(drop));
     }
 
     #[test]
