@@ -5,8 +5,9 @@ use crate::wire;
 use dlog_client::{
     Client, ClientOptions, ConsumedRecord, ConsumerOptions, Error, ErrorCode, Event, Offset,
 };
-use dlog_client::{ProducerOptions, Record, SharedOptions, Start};
+use dlog_client::{ProducerOptions, Record, SharedConsumer, SharedOptions, Start};
 use dlog_cluster_tests::{Cluster, Turn, wait};
+use futures_util::stream::unfold;
 use std::time::Duration;
 use tokio_stream::{Stream, StreamExt};
 
@@ -20,10 +21,9 @@ async fn take(
     Ok(places.collect::<Result<String, Error>>().await?.trim_end().to_owned())
 }
 
-fn records(
-    events: impl Stream<Item = Result<Event, Error>>,
-) -> impl Stream<Item = Result<ConsumedRecord, Error>> {
-    events.filter_map(|event| match event {
+fn records(member: &mut SharedConsumer) -> impl Stream<Item = Result<ConsumedRecord, Error>> {
+    let events = unfold(member, async |member| Some((member.next().await?, member)));
+    Box::pin(events).filter_map(|event| match event {
         Ok(Event::Record { record, .. }) => Some(Ok(record)),
         other => other.err().map(Err),
     })
@@ -63,7 +63,8 @@ async fn plain_and_group(client: &Client) -> Result<(), Error> {
 
     let mut group = client.group_consumer("whole", ConsumerOptions::new("t")).await?;
     group.pause(1);
-    assert_eq!(take(&mut group, 3).await?, "0/0 0/1 0/2");
+    let records = unfold(&mut group, async |group| Some((group.next().await?, group)));
+    assert_eq!(take(Box::pin(records), 3).await?, "0/0 0/1 0/2");
     group.seek(0, Start::Offset(Offset(1))).await?;
     group.close().await?;
     assert_eq!(committed(client, "whole").await?, [1]);

@@ -8,6 +8,7 @@ use dlog_client::{
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::{Cluster, Random, Turn, wait};
 use futures_util::TryStreamExt;
+use futures_util::stream::unfold;
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -224,9 +225,21 @@ fn messages_beside_the_plain_streams() {
                 client.group_consumer(format!("{name}{round}"), ConsumerOptions::new("t"))
             };
             let times = [
-                time(shared("a").await?, drop).await?,
+                time(
+                    Box::pin(unfold(shared("a").await?, async |mut it| {
+                        Some((it.next().await?, it))
+                    })),
+                    drop,
+                )
+                .await?,
                 time(shared("b").await?.messages(), Message::done).await?,
-                time(group("c").await?, drop).await?,
+                time(
+                    Box::pin(unfold(group("c").await?, async |mut it| {
+                        Some((it.next().await?, it))
+                    })),
+                    drop,
+                )
+                .await?,
                 time(group("d").await?.messages(), Message::done).await?,
             ];
             println!(
