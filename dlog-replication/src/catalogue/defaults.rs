@@ -283,7 +283,8 @@ mod tests {
                 .expect("its own entries")
                 .expirations();
             assert_eq!(
-                [all.of_offsets().unwrap_or_default(), all.of_producers()].map(|time| time.as_secs() / 60),
+                [all.of_offsets().unwrap_or_default(), all.of_producers()]
+                    .map(|time| time.as_secs() / 60),
                 minutes,
                 "{pairs}"
             );

@@ -156,8 +156,10 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         match request {
             Request::Join(join) => self.join_any(now, join, caller, outcome),
             Request::Sync(sync) => self.sync(now, sync, caller, outcome),
-            Request::Heartbeat(from) => {
-                answers.push((caller, self.heartbeat(now, &from).map(|()| Answer::Done)));
+            Request::Heartbeat(from) => answers.push((caller, self.heartbeat(now, &from))),
+            Request::Rights(rights) => {
+                self.take_rights(at, rights);
+                answers.push((caller, Ok(Answer::Done)));
             }
             Request::Beat(beat) => self.beat(now, *beat, caller, outcome),
             Request::Leave { group, members } => {
@@ -166,8 +168,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
                 outcome.answers.push((caller, Ok(Answer::Left(results))));
             }
             Request::Commit(commit) => {
-                let answer = self.commit(now, commit, &mut outcome.changes);
-                answers.push((caller, answer));
+                let answer = self.commit(now, commit, outcome);
+                outcome.answers.push((caller, answer));
             }
             Request::Offsets { group, partitions } => {
                 let offsets = crate::committed_offsets::read(state, &group, partitions.as_deref());

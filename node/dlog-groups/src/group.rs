@@ -16,6 +16,7 @@
 mod conversion;
 mod invitations;
 mod member;
+mod recreated;
 mod size;
 
 use crate::error::GroupError;
@@ -26,10 +27,10 @@ use crate::request::{
 };
 use crate::state::GroupValue;
 use bytes::Bytes;
-use dlog_core::MonotonicTime;
+use dlog_core::{MonotonicTime, TopicId};
 use invitations::Invitations;
 use member::Member;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The protocol type of a reader that takes all partitions itself. Its group has one member.
@@ -82,6 +83,8 @@ pub(crate) struct Group<C> {
     phase: Phase,
     /// When the last member left, in milliseconds since the Unix epoch; 0 while there are members.
     empty_since_ms: i64,
+    /// The topics that its members' names meant when they last got their assignments.
+    topics: BTreeSet<TopicId>,
     /// Whether it differs from the stored state.
     is_changed: bool,
 }
@@ -98,6 +101,7 @@ impl<C: Caller> Group<C> {
             invited: Invitations::default(),
             phase: Phase::Empty,
             empty_since_ms: 0,
+            topics: BTreeSet::new(),
             is_changed: true,
         }
     }
@@ -113,6 +117,7 @@ impl<C: Caller> Group<C> {
             invited: Invitations::default(),
             phase: Phase::Empty,
             empty_since_ms: value.empty_since_ms,
+            topics: value.topics.into_iter().map(TopicId).collect(),
             is_changed: false,
         };
         group.phase = if group.members.is_empty() {
@@ -166,6 +171,7 @@ impl<C: Caller> Group<C> {
             is_assigned: self.phase == Phase::Stable,
             members: self.members.iter().map(|(id, member)| member.save(id, only)).collect(),
             empty_since_ms: self.empty_since_ms,
+            topics: self.topics.iter().map(|topic| topic.0).collect(),
         }
     }
 

@@ -6,7 +6,8 @@ use crate::shared::{Assignment, Beat, MemberState, Subscription};
 use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
 use dlog_core::transaction::{CheckId, InTransaction, Marker, ProducerEpoch};
-use dlog_core::{MonotonicTime, Offset, PartitionIndex, TopicId};
+use dlog_core::{LogIndex, MonotonicTime, Offset, PartitionIndex, TopicId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The protocol type of Kafka's consumers, and of shared groups.
@@ -30,6 +31,8 @@ pub enum Request {
     Sync(Sync),
     /// A member extends its session.
     Heartbeat(Membership),
+    /// Follows a [`Request::Heartbeat`] that got [`Answer::Outdated`].
+    Rights(Rights),
     /// A member of a shared group joins, asks for its partitions, or leaves.
     Beat(Box<Beat>),
     /// Removes members from the group.
@@ -115,6 +118,18 @@ pub struct Join {
     /// A unique id for a new member. The caller draws it at random, since this crate is
     /// deterministic.
     pub fresh_id: String,
+    /// The topics of its subscription that it may not read. They count only in a shared group.
+    pub forbidden: BTreeSet<String>,
+}
+
+/// What a classic member of a shared group may not read.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rights {
+    pub group: String,
+    pub member: String,
+    pub forbidden: BTreeSet<String>,
+    /// The index of the catalogue that says so.
+    pub as_of: LogIndex,
 }
 
 /// The member that sends a request, and its generation.
@@ -189,7 +204,11 @@ impl CommittedOffset {
 
     /// When it expires, if its group stays as it is. `empty_since_ms` is `None` for a group with
     /// members.
-    pub fn expires_ms(&self, empty_since_ms: Option<i64>, retention: Option<Duration>) -> Option<i64> {
+    pub fn expires_ms(
+        &self,
+        empty_since_ms: Option<i64>,
+        retention: Option<Duration>,
+    ) -> Option<i64> {
         // Clients outside the group can commit while it is empty.
         let since = empty_since_ms.or(self.left_ms)?.max(self.at_ms);
         Some(since.saturating_add_unsigned(self.kept_ms(retention)?))

@@ -21,7 +21,7 @@ pub use request::{Assignment, Beat, JOINS, LEAVES, MemberState, PAUSES, Subscrip
 
 use crate::changes::Change;
 use crate::error::GroupError;
-use crate::machine::Now;
+use crate::machine::{Now, Topics};
 use crate::request::{CONSUMER, Commit, Described, Leaver, Partition, PhaseName};
 use crate::state::{GroupValue, group_key, member_key};
 use dlog_core::MonotonicTime;
@@ -132,7 +132,7 @@ impl SharedGroup {
         if self.members.get(&id).is_some_and(|member| member.classic.is_some()) {
             return Err(GroupError::UnknownMember);
         }
-        let mut inherited = BTreeSet::new();
+        let mut replaced = None;
         if beat.epoch != JOINS {
             self.check_sender(&id, beat.instance.as_ref())?.check_epoch(&beat)?;
         } else if let Some((old, holder)) =
@@ -142,32 +142,53 @@ impl SharedGroup {
             if holder.sent_epoch != PAUSES && holder.classic.is_none() {
                 return Err(GroupError::InstanceInUse);
             }
-            inherited = self.remove(now.expiry_base_ms(), &old.clone(), changes);
+            replaced = Some(old.clone());
         }
         let known = self.members.get(&id);
-        let others = self.bytes - known.map_or(0, |member| member.bytes(&id));
+        let leaving = replaced.as_ref().map_or(0, |old| self.members[old].bytes(old));
+        let others = self.bytes - leaving - known.map_or(0, |member| member.bytes(&id));
         if others + known.unwrap_or(&Member::default()).bytes_after(&beat, 0)? > GROUP_BYTES_MAX {
             return Err(GroupError::Full);
         }
-        self.take_beat(now.monotonic, beat, None, inherited, changes);
+        self.take_beat(now, beat, None, replaced, changes);
         Ok(())
     }
 
-    /// Applies a heartbeat that was checked. `inherited` is the target of the member whose place it
-    /// takes.
+    /// Applies a heartbeat that was checked. Its sender takes the place of the static member
+    /// `replaced`. If that changes no target, the epoch stays, and no other member notices.
     fn take_beat(
+        &mut self,
+        now: Now,
+        beat: Beat,
+        classic: Option<Classic>,
+        replaced: Option<String>,
+        changes: &mut Vec<Change>,
+    ) {
+        let Some(replaced) = replaced else {
+            return self.apply_beat(now.monotonic, beat, classic, changes);
+        };
+        let id = beat.member.clone();
+        let was_stale = self.is_stale || self.members.contains_key(&id);
+        let assignor = self.assignor();
+        let mut old = self.remove(now.expiry_base_ms(), &replaced, changes);
+        self.apply_beat(now.monotonic, beat, classic, changes);
+        let successor = self.members.get_mut(&id).expect("it has just joined");
+        successor.target.append(&mut old.target);
+        let has_same_topics = successor.subscription.topics == old.subscription.topics;
+        self.is_stale = was_stale || !has_same_topics || self.assignor() != assignor;
+    }
+
+    fn apply_beat(
         &mut self,
         now: MonotonicTime,
         beat: Beat,
         classic: Option<Classic>,
-        mut inherited: BTreeSet<Partition>,
         changes: &mut Vec<Change>,
     ) {
         let id = beat.member.clone();
         let others = self.bytes - self.members.get(&id).map_or(0, |member| member.bytes(&id));
         let member = self.members.entry(id.clone()).or_default();
         let taken = self.owned.len();
-        member.target.append(&mut inherited);
         member.is_changed |= classic.is_some();
         member.classic = classic;
         self.is_stale |= member.hear(now, beat, &mut self.owned);
@@ -223,15 +244,14 @@ impl SharedGroup {
         Ok(())
     }
 
-    /// Returns the member's target.
-    fn remove(&mut self, wall_ms: i64, id: &str, changes: &mut Vec<Change>) -> BTreeSet<Partition> {
+    fn remove(&mut self, wall_ms: i64, id: &str, changes: &mut Vec<Change>) -> Member {
         let member = self.members.remove(id).expect("the caller has found it");
         member.owned.keys().for_each(|partition| _ = self.owned.remove(partition));
         self.bytes -= member.bytes(id);
         self.is_stale = true;
         self.save(wall_ms, changes);
         changes.push((member_key(&self.name, id), None));
-        member.target
+        member
     }
 
     /// Removes the members whose time is up.
@@ -293,19 +313,24 @@ impl SharedGroup {
     }
 
     /// A commit needs the member's epoch, or an older one since which it has owned the partitions:
-    /// a heartbeat may raise the epoch while the commit is on its way.
-    pub(crate) fn check_commit(&self, commit: &Commit) -> Result<(), GroupError> {
+    /// a heartbeat may raise the epoch while the commit is on its way. Returns the partitions whose
+    /// offsets must not be stored.
+    pub(crate) fn check_commit(
+        &self,
+        commit: &Commit,
+        topics: Option<&dyn Topics>,
+    ) -> Result<BTreeSet<Partition>, GroupError> {
         let Commit { from, positions } = commit;
         let member = self.members.get(&from.member).ok_or(GroupError::UnknownMember)?;
         if member.classic.is_some() {
-            return self.check_classic_commit(commit);
+            return self.check_classic_commit(commit, topics);
         }
         let has_owned =
             |partition| member.owned.get(partition).is_some_and(|since| *since <= from.generation);
         let is_older = from.generation < member.epoch
             && positions.iter().all(|(partition, _)| has_owned(partition));
         let is_current = from.generation == member.epoch || mutants::is(Mutant::CommitOfAnyEpoch);
-        if is_current || is_older { Ok(()) } else { Err(GroupError::OldEpoch) }
+        if is_current || is_older { Ok(BTreeSet::new()) } else { Err(GroupError::OldEpoch) }
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -41,6 +41,9 @@ pub(crate) struct GroupValue {
     /// When the last member left, in milliseconds since the Unix epoch.
     #[prost(int64, tag = "7")]
     pub(crate) empty_since_ms: i64,
+    /// The ids of the topics that the members were assigned. Version 0.9 ignores this field.
+    #[prost(uint64, repeated, tag = "8")]
+    pub(crate) topics: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

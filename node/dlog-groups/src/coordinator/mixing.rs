@@ -6,7 +6,7 @@ use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::Now;
-use crate::request::{Answer, Join, Membership, Sync};
+use crate::request::{Answer, Join, Membership, PhaseName, Rights, Sync};
 use crate::shared::{Beat, JOINS, SharedGroup};
 use crate::state::{GroupValue, group_key};
 use dlog_core::MonotonicTime;
@@ -34,23 +34,40 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     pub(super) fn sync(&mut self, now: Now, sync: Sync, caller: C, outcome: &mut Outcome<C>) {
+        let topics = self.topics.clone();
         if let Some(group) = self.shared.get_mut(&sync.from.group) {
             outcome.reads = true;
-            let assigned = group.sync(now.monotonic, &sync, self.topics.as_deref());
+            let assigned = group.sync(now.monotonic, &sync, topics.as_deref());
             outcome.answers.push((caller, assigned));
         } else if let Some(group) = self.touch(&sync.from.group) {
+            let was_assigned = group.phase() == PhaseName::Stable;
             group.sync(now.monotonic, sync, caller, &mut outcome.answers);
+            if let Some(topics) = topics
+                && !was_assigned
+                && group.phase() == PhaseName::Stable
+            {
+                group.note_topics(&*topics);
+            }
         } else {
             outcome.answers.push((caller, Err(GroupError::UnknownMember)));
         }
     }
 
-    pub(super) fn heartbeat(&mut self, now: Now, from: &Membership) -> Result<(), GroupError> {
+    pub(super) fn heartbeat(&mut self, now: Now, from: &Membership) -> Result<Answer, GroupError> {
+        let topics = self.topics.as_deref();
         if let Some(group) = self.shared.get_mut(&from.group) {
-            return group.heartbeat(now.monotonic, from, self.topics.as_deref());
+            group.heartbeat(now.monotonic, from, topics)?;
+            let unchecked = topics.and_then(|it| group.unchecked_subscription(&from.member, it));
+            return Ok(unchecked.map_or(Answer::Done, Answer::Outdated));
         }
         let group = self.groups.get_mut(&from.group).ok_or(GroupError::UnknownMember)?;
-        group.heartbeat(now.monotonic, from)
+        group.heartbeat(now.monotonic, from).map(|()| Answer::Done)
+    }
+
+    pub(super) fn take_rights(&mut self, now: MonotonicTime, rights: Rights) {
+        if let (Some(group), Some(topics)) = (self.shared.get_mut(&rights.group), &self.topics) {
+            group.take_rights(now, rights, &**topics);
+        }
     }
 
     /// Makes a classic group with members shared, for a member of the other protocol that joins.

@@ -1,7 +1,6 @@
 //! The requests that commit offsets, at once or in a transaction.
 
 use super::{Coordinator, Outcome, is_name};
-use crate::changes::Change;
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
@@ -16,14 +15,26 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         &mut self,
         now: Now,
         commit: Commit,
-        changes: &mut Vec<Change>,
+        outcome: &mut Outcome<C>,
     ) -> Result<Answer, GroupError> {
-        match self.shared.get(&commit.from.group) {
-            Some(group) => group.check_commit(&commit)?,
-            None => self.group_of(&commit.from)?.check_commit(now.monotonic, &commit.from)?,
-        }
+        let topics = self.topics.clone();
+        // A refusal of the whole request would cost a classic member all its partitions.
+        let (refused, why) = match self.shared.get(&commit.from.group) {
+            Some(group) => (group.check_commit(&commit, topics.as_deref())?, GroupError::NotOwner),
+            None => {
+                let group = self.group_of(&commit.from)?;
+                group.check_commit(now.monotonic, &commit.from)?;
+                let answers = &mut outcome.answers;
+                (
+                    group.fence(now.monotonic, &commit, topics.as_deref(), answers),
+                    GroupError::Rebalancing,
+                )
+            }
+        };
         let Commit { from, positions } = commit;
-        let (offsets, answer) = accept(positions, now.wall_ms());
+        let refusal = |partition: &Partition| refused.contains(partition).then(|| why.clone());
+        let (offsets, answer) = accept(positions, now.wall_ms(), refusal);
+        let changes = &mut outcome.changes;
         for (partition, offset) in offsets {
             changes.push((offset_key(&from.group, partition), Some(encode_offset(&offset))));
             // The later request wins, as in Kafka.
@@ -46,17 +57,33 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         });
         let commit = held.commit;
         let answer = number.map_err(GroupError::from).and_then(|number| {
-            match self.shared.get(&commit.from.group) {
-                Some(_) if commit.from.is_anonymous() => {}
-                Some(group) => group.check_commit(&commit)?,
-                None => self.group_of(&commit.from)?.check_stage(now.monotonic, &commit.from)?,
-            }
+            self.check_stage(now, &commit, outcome)?;
             let Commit { from, positions } = commit;
-            let (offsets, answer) = accept(positions, now.wall_ms());
+            let (offsets, answer) = accept(positions, now.wall_ms(), |_| None);
             self.staging.stage(&from.group, (held.producer, number), offsets, &mut outcome.changes);
             Ok(answer)
         });
         outcome.answers.push((held.caller, answer));
+    }
+
+    /// A transaction must not commit its records without all of its offsets.
+    fn check_stage(
+        &mut self,
+        now: Now,
+        commit: &Commit,
+        outcome: &mut Outcome<C>,
+    ) -> Result<(), GroupError> {
+        let topics = self.topics.clone();
+        let refused = match self.shared.get(&commit.from.group) {
+            Some(_) if commit.from.is_anonymous() => return Ok(()),
+            Some(group) => group.check_commit(commit, topics.as_deref())?,
+            None => {
+                let group = self.group_of(&commit.from)?;
+                group.check_stage(now.monotonic, &commit.from)?;
+                group.fence(now.monotonic, commit, topics.as_deref(), &mut outcome.answers)
+            }
+        };
+        if refused.is_empty() { Ok(()) } else { Err(GroupError::NotOwner) }
     }
 
     pub(super) fn stable_offsets(
@@ -95,9 +122,13 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 fn accept(
     offsets: Vec<(Partition, CommittedOffset)>,
     wall_ms: i64,
+    refusal: impl Fn(&Partition) -> Option<GroupError>,
 ) -> (BTreeMap<Partition, CommittedOffset>, Answer) {
     let mut kept = BTreeMap::new();
     let keep = |(partition, offset): (Partition, CommittedOffset)| {
+        if let Some(error) = refusal(&partition) {
+            return Err(error);
+        }
         if offset.metadata.len() > METADATA_BYTES_MAX {
             return Err(GroupError::Metadata);
         }

@@ -266,6 +266,7 @@ fn joins(name: &str, member: &str) -> Join {
         protocols: vec![("range".to_owned(), Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t"))],
         names_id_first: false,
         fresh_id: name.to_owned(),
+        forbidden: BTreeSet::new(),
     }
 }
 

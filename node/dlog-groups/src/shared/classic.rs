@@ -8,15 +8,17 @@
 //!
 //! Its generation is its epoch. No answer names a leader, so no member assigns.
 
-use super::member::classic::{Classic, by_id, look_up};
-use super::{Beat, GROUP_BYTES_MAX, Member, SharedGroup};
+use super::member::classic::{Classic, by_id};
+use super::{Beat, GROUP_BYTES_MAX, Member, SharedGroup, Subscription};
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::machine::{Now, Topics};
 use crate::request::{
-    Answer, CONSUMER, Commit, Join, Joined, Membership, Partition, SESSION_MAX, SESSION_MIN, Sync,
+    Answer, CONSUMER, Commit, Join, Joined, Membership, Partition, Rights, SESSION_MAX,
+    SESSION_MIN, Sync,
 };
 use dlog_core::MonotonicTime;
+use std::collections::BTreeSet;
 
 impl SharedGroup {
     /// Refuses a client that can't be a member, and returns the protocol that all have.
@@ -72,7 +74,8 @@ impl SharedGroup {
         if known.is_some_and(|member| !member.is_known_to(topics)) {
             return Err(GroupError::Shared);
         }
-        let classic = Classic::new(join.protocols);
+        let mut classic = Classic::new(join.protocols);
+        classic.forbidden = join.forbidden;
         let subscribed = classic.subscribed().expect("it was checked");
         let beat = Beat {
             member: id.clone(),
@@ -83,7 +86,7 @@ impl SharedGroup {
             host: join.host,
             session: join.session,
             rebalance: Some(join.rebalance.max(SESSION_MIN)),
-            subscription: Some(look_up(subscribed.topics.into_iter().collect(), topics)),
+            subscription: Some(classic.look_up(subscribed.topics.into_iter().collect(), topics)),
             as_of: topics.as_of(),
             owned: Some(by_id(&subscribed.owned, topics)),
             ..Beat::default()
@@ -93,8 +96,7 @@ impl SharedGroup {
             return Err(GroupError::Full);
         }
 
-        let inherited = replaced.map(|old| self.remove(now.expiry_base_ms(), &old, changes));
-        self.take_beat(now.monotonic, beat, Some(classic), inherited.unwrap_or_default(), changes);
+        self.take_beat(now, beat, Some(classic), replaced, changes);
         self.retarget(now.expiry_base_ms(), changes);
         let generation = self.assign(now.monotonic, &id, changes)?.epoch;
         Ok(Joined {
@@ -156,24 +158,48 @@ impl SharedGroup {
         if must_join { Err(GroupError::Rebalancing) } else { Ok(()) }
     }
 
-    /// Its generation doesn't rise with every release, so each partition is checked too.
-    pub(super) fn check_classic_commit(&self, commit: &Commit) -> Result<(), GroupError> {
+    /// Tells the node to look up a member's rights, once for each state of the catalogue.
+    pub(crate) fn unchecked_subscription(
+        &self,
+        id: &str,
+        topics: &dyn Topics,
+    ) -> Option<Subscription> {
+        let member = self.members.get(id)?;
+        (member.classic.as_ref()?.rights_as_of < topics.as_of())
+            .then(|| member.subscription.clone())
+    }
+
+    pub(crate) fn take_rights(&mut self, now: MonotonicTime, rights: Rights, topics: &dyn Topics) {
+        if let Some(member) = self.members.get_mut(&rights.member) {
+            self.is_stale |= member.take_rights(now, rights, topics);
+        }
+    }
+
+    /// Returns the partitions that aren't the member's. Its generation doesn't rise with every
+    /// release, so each partition is checked.
+    pub(super) fn check_classic_commit(
+        &self,
+        commit: &Commit,
+        topics: Option<&dyn Topics>,
+    ) -> Result<BTreeSet<Partition>, GroupError> {
         let Commit { from, positions } = commit;
         let member = self.check_sender(&from.member, from.instance.as_ref())?;
         if from.generation > member.epoch {
             return Err(GroupError::OldGeneration);
         }
-        let is_assigned_here = |partition: &Partition| {
-            self.owned.contains(partition) || member.subscription.topics.contains_key(&partition.0)
+        let is_current = from.generation == member.epoch;
+        // The name also finds a topic that was created again since the member's last heartbeat.
+        let is_subscribed = |topic| {
+            let name = topics.and_then(|topics| topics.name(topic));
+            member.subscription.topics.contains_key(&topic)
+                || name.is_some_and(|name| member.subscription.names.contains(&name))
         };
-        let may_commit = |partition| match member.owned.get(partition) {
+        let may_commit = |partition: &Partition| match member.owned.get(partition) {
             Some(since) => *since <= from.generation,
-            None => from.generation == member.epoch && !is_assigned_here(partition),
+            None => is_current && !self.owned.contains(partition) && !is_subscribed(partition.0),
         };
-        if positions.iter().all(|(partition, _)| may_commit(partition)) {
-            Ok(())
-        } else {
-            Err(GroupError::NotOwner)
-        }
+        let partitions = positions.iter().map(|(partition, _)| *partition);
+        let foreign = BTreeSet::from_iter(partitions.filter(|partition| !may_commit(partition)));
+        if is_current || foreign.is_empty() { Ok(foreign) } else { Err(GroupError::NotOwner) }
     }
 }

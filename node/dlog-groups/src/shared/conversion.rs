@@ -12,7 +12,7 @@ use crate::request::{CONSUMER, Join};
 use crate::state::{GroupValue, member_key};
 use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A larger group may not fit into the one value of a classic group, and stays shared.
 const CLASSIC_BYTES_MAX: usize = MIB / 2;
@@ -55,7 +55,18 @@ impl SharedGroup {
                 }
             }
         }
+        group.is_stale = !(value.is_assigned && group.has_owners_for_all());
         group.members.iter().all(|(id, member)| member.fits(id)).then_some(group)
+    }
+
+    /// Whether each subscribed partition is owned by a member that subscribes to it.
+    fn has_owners_for_all(&self) -> bool {
+        let owns_its_topics = |member: &Member| {
+            member.owned.keys().all(|(topic, _)| member.subscription.topics.contains_key(topic))
+        };
+        let topics = self.members.values().flat_map(|member| &member.subscription.topics);
+        let partitions: u32 = BTreeMap::from_iter(topics).into_values().sum();
+        self.members.values().all(owns_its_topics) && self.owned.len() == partitions as usize
     }
 
     /// The changes that store a group of [`SharedGroup::of_classic`].
@@ -134,7 +145,7 @@ impl SharedGroup {
             leader: leader.map(|(id, _)| id.clone()).unwrap_or_default(),
             is_assigned: leader.is_some(),
             members,
-            empty_since_ms: 0,
+            ..GroupValue::default()
         })
     }
 }

@@ -7,7 +7,7 @@ use crate::{Broker, transactions};
 use dlog_core::Term;
 use dlog_core::transaction::InTransaction;
 use dlog_groups::request::{Commit, CommittedOffset, Membership, Partition};
-use dlog_groups::{Answer, Request};
+use dlog_groups::{Answer, GroupError, Request};
 use dlog_node::auth::Operation;
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
@@ -184,6 +184,9 @@ async fn store(
     let result = |partition: Result<Partition, ResponseError>| match (&partition, &answer) {
         (Err(error), _) | (_, Err(error)) => Err(*error),
         (Ok(_), Ok(_)) => match results.next() {
+            // The partition has moved, and its new owner commits it. Any error would make the
+            // client give up its other partitions too.
+            Some(Err(GroupError::NotOwner)) => Ok(()),
             Some(result) => result.as_ref().copied().map_err(super::number),
             None => Err(ResponseError::UnknownServerError),
         },

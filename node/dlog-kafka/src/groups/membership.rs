@@ -2,8 +2,9 @@
 
 use super::ask;
 use crate::Broker;
-use dlog_groups::request::{Join, Joined, Leaver, Membership, Sync};
-use dlog_groups::{Answer, GroupError, Request};
+use dlog_groups::request::{Join, Joined, Leaver, Membership, Rights, Sync};
+use dlog_groups::{Answer, GroupError, Request, consumer_format};
+use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -13,6 +14,7 @@ use kafka_protocol::messages::{
     LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 use uuid::Uuid;
@@ -57,6 +59,8 @@ pub async fn join(
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let session = millis(request.session_timeout_ms);
     let group = request.group_id.to_string();
+    let metadata = request.protocols.first().map(|protocol| &protocol.metadata[..]);
+    let subscribed = metadata.and_then(consumer_format::subscription).unwrap_or_default();
     let join = Join {
         group: group.clone(),
         member: request.member_id.to_string(),
@@ -73,6 +77,7 @@ pub async fn join(
             .collect(),
         names_id_first: version >= NAMES_ID_SINCE,
         fresh_id: client.fresh_id(),
+        forbidden: forbidden(broker, subscribed.topics),
     };
     let member = request.member_id;
     let context = broker.context();
@@ -98,6 +103,12 @@ pub async fn join(
         Ok(Ok(_)) => refused(ResponseError::UnknownServerError, member),
         Err(error) => refused(super::not_here(&error), member),
     }
+}
+
+/// The topics that the client may not read. A partition of these would stall with this member.
+fn forbidden(broker: &Broker, topics: impl IntoIterator<Item = String>) -> BTreeSet<String> {
+    let may_read = |name: &String| broker.caller.has(Permission::topic(Operation::Read, name));
+    topics.into_iter().filter(|name| !may_read(name)).collect()
 }
 
 fn joined_response(joined: Joined, version: i16) -> JoinGroupResponse {
@@ -161,8 +172,15 @@ pub async fn heartbeat(broker: &Broker, request: HeartbeatRequest) -> HeartbeatR
         instance: request.group_instance_id.map(|id| id.to_string()),
     };
     let group = from.group.clone();
-    let error = ask(broker, ApiKey::Heartbeat, &group, Request::Heartbeat(from)).await.err();
-    HeartbeatResponse::default().with_error_code(error.map_or(0, |error| error.code()))
+    let member = from.member.clone();
+    let mut answer = ask(broker, ApiKey::Heartbeat, &group, Request::Heartbeat(from)).await;
+    if let Ok(Answer::Outdated(subscription)) = answer {
+        let as_of = broker.context().catalogue().applied();
+        let forbidden = forbidden(broker, subscription.names);
+        let rights = Rights { group: group.clone(), member, forbidden, as_of };
+        answer = ask(broker, ApiKey::Heartbeat, &group, Request::Rights(rights)).await;
+    }
+    HeartbeatResponse::default().with_error_code(answer.err().map_or(0, |error| error.code()))
 }
 
 /// Removes members from their group.

@@ -132,6 +132,7 @@ impl GroupMember {
                 kind,
                 protocols,
                 names_id_first,
+                forbidden: Default::default(),
                 fresh_id,
             };
             return Request::Join(join);

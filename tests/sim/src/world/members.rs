@@ -149,6 +149,13 @@ impl World {
         let Seat { member, awaits, .. } = &mut self.members.seats[seat];
         let is_awaited = awaits.take_if(|(awaited, _)| *awaited == attempt).is_some();
         let Answer::OfGroup(answer) = answer else { return Ok(()) };
+        // A commit has one offset, which the coordinator can also refuse by itself.
+        let answer = match &answer {
+            Ok(dlog_groups::Answer::Committed(results)) if let [Err(error)] = &results[..] => {
+                Err(error.clone())
+            }
+            _ => answer,
+        };
         match self.members.commits.remove(&attempt) {
             Some((grant, true)) if answer.is_ok() => {
                 return Err(Failure::correctness(format!(

@@ -64,7 +64,8 @@ impl Readers {
                 positions.into_iter().filter_map(|it| it.position).filter(|it| it.topic == topic);
             if group.members == 0 {
                 let delete = command("dlog group delete", &[&group.group], &flag("--topic", topic));
-                let advice = format!("no consumer runs in {name}; if it is abandoned, run `{delete}`");
+                let advice =
+                    format!("no consumer runs in {name}; if it is abandoned, run `{delete}`");
                 idle.insert(name.clone(), advice);
             }
             readers.insert(name, own.map(|it| (it.partition, it.offset)).collect());

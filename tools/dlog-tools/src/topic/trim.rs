@@ -173,7 +173,10 @@ async fn cuts(client: &Client, args: &TrimArgs) -> anyhow::Result<Vec<Cut>> {
         cuts.extend((cut.to > cut.log_start).then_some(cut));
     }
     if !slowest.is_empty() {
-        out::note(format!("records stay for {}", Vec::from_iter(slowest.iter().copied()).join(", ")));
+        out::note(format!(
+            "records stay for {}",
+            Vec::from_iter(slowest.iter().copied()).join(", ")
+        ));
     }
     if let Some(readers) = &readers {
         marks.iter().filter_map(|marks| readers.delayed_job(marks.partition)).for_each(out::note);

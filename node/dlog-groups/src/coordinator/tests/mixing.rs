@@ -106,7 +106,10 @@ impl Classic {
     }
 
     fn commit(&self, world: &mut World, partition: u32) -> Result<(), GroupError> {
-        world.call(Request::Commit(self.offset_of(partition))).map(drop)
+        match world.call(Request::Commit(self.offset_of(partition)))? {
+            Answer::Committed(mut results) => results.remove(0),
+            answer => panic!("{answer:?}"),
+        }
     }
 }
 
@@ -188,7 +191,7 @@ fn a_static_member_takes_its_place_at_once_with_either_protocol() {
     assert_eq!(b.heartbeat(&mut world), Err(GroupError::Fenced));
     let mut twin = Beat { instance: Some("b".into()), ..newcomer("b3") };
     assert_eq!(world.call(next(&mut twin)), Err(GroupError::InstanceInUse));
-    assert_eq!(a.rejoin(&mut world), [0, 1, 2]);
+    assert_eq!(a.heartbeat(&mut world), Ok(()), "the other member notices nothing");
 
     world.call(next(&mut Beat { epoch: PAUSES, ..again })).expect("it stops");
     let mut back = Classic { instance: Some("b".into()), ..Classic::new("b4", false) };
@@ -197,6 +200,112 @@ fn a_static_member_takes_its_place_at_once_with_either_protocol() {
     assert!(joined.leader == "b4" && joined.skips_assignment && !world.is_shared());
     assert_eq!(back.sync(&mut world, &[]), [3, 4, 5]);
     assert_eq!(a.heartbeat(&mut world), Ok(()), "nobody else pauses");
+}
+
+#[test]
+fn a_static_member_restarts_unnoticed_unless_its_topics_change() {
+    let named =
+        |id, instance: &str| Classic { instance: Some(instance.into()), ..Classic::new(id, false) };
+    let (mut a, mut b) = (named("a", "a"), named("b", "b"));
+    let mut world = World::of_two(&mut a, &mut b);
+    let mut c = Beat { instance: Some("b".into()), ..newcomer("c") };
+    assert_eq!(world.beat(&mut c), [3, 4, 5]);
+    let mut again = named("a2", "a");
+    assert_eq!((again.rejoin(&mut world), again.generation), (vec![0, 1, 2], a.generation));
+
+    world.call(next(&mut Beat { epoch: PAUSES, ..c })).expect("it stops");
+    let mut wider = Beat { instance: Some("b".into()), sequence: None, ..member("d", 8) };
+    world.beat(&mut wider);
+    assert_eq!(again.heartbeat(&mut world), Err(GroupError::Rebalancing));
+}
+
+#[test]
+fn a_late_commit_costs_a_classic_member_only_that_offset() {
+    let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, false));
+    let (mut world, mut c) = (World::of_two(&mut a, &mut b), newcomer("c"));
+    world.beat(&mut c);
+    assert_eq!(a.rejoin(&mut world), [0, 1]);
+    let mut commit = a.offset_of(0);
+    commit.positions.extend(a.offset_of(2).positions);
+    let results = vec![Ok(()), Err(GroupError::NotOwner)];
+    assert_eq!(world.call(Request::Commit(commit)), Ok(Answer::Committed(results)));
+    let stored = crate::committed_offsets::read(&world.state, "g", None);
+    assert_eq!(Vec::from_iter(stored.iter().map(|((_, index), _)| index.0)), [0]);
+}
+
+#[test]
+fn a_classic_member_gets_only_what_it_may_read() {
+    let (mut world, mut a, mut c) = (World::new(), Classic::new("a", false), newcomer("c"));
+    world.know(6);
+    world.beat(&mut c);
+    let Request::Join(join) = a.join() else { unreachable!("it is a join") };
+    a.joined(world.call(Request::Join(Join { forbidden: ["t".into()].into(), ..join })));
+    assert_eq!(a.sync(&mut world, &[]), []);
+    assert_eq!(world.beat(&mut c).len(), 6);
+
+    // Its node looks the rights up again once for each catalogue.
+    let heartbeat = |world: &mut World| world.call(Request::Heartbeat(a.sender()));
+    assert!(matches!(heartbeat(&mut world), Ok(Answer::Outdated(_))));
+    let rights = |forbidden| {
+        let (group, member) = ("g".into(), "a".into());
+        Request::Rights(crate::request::Rights { group, member, forbidden, as_of: LogIndex(6) })
+    };
+    world.call(rights(["t".into()].into())).expect("noted");
+    assert_eq!(heartbeat(&mut world), Ok(Answer::Done));
+    world.call(rights(BTreeSet::new())).expect("noted");
+    assert_eq!(world.beat(&mut c).len(), 3);
+}
+
+/// The topic `t` after it was deleted and created again.
+struct Successor;
+const SUCCESSOR: TopicId = TopicId(TOPIC.0 + 1);
+
+impl Topics for Successor {
+    fn as_of(&self) -> LogIndex {
+        LogIndex(100)
+    }
+
+    fn find(&self, name: &str) -> Option<(TopicId, u32)> {
+        (name == "t").then_some((SUCCESSOR, 6))
+    }
+
+    fn name(&self, topic: TopicId) -> Option<String> {
+        (topic == SUCCESSOR).then(|| "t".to_owned())
+    }
+}
+
+#[test]
+fn a_member_that_is_older_than_its_topic_commits_only_after_a_rebalance() {
+    let commit = |world: &mut World, member: &Classic, epoch| {
+        let offset = CommittedOffset { offset: 150, epoch, ..CommittedOffset::default() };
+        let positions = vec![((SUCCESSOR, PartitionIndex(0)), offset)];
+        let answer = world.call(Request::Commit(Commit { from: member.sender(), positions }));
+        let Ok(Answer::Committed(mut results)) = answer else { panic!("{answer:?}") };
+        results.remove(0)
+    };
+    for is_mixed in [false, true] {
+        let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, false));
+        let mut world = World::of_two(&mut a, &mut b);
+        if is_mixed {
+            world.beat(&mut newcomer("c"));
+        }
+        world.fail_over();
+        world.coordinator.allow_mixed_groups(Arc::new(Successor));
+        if is_mixed {
+            assert_eq!(commit(&mut world, &a, -1), Err(GroupError::NotOwner));
+            continue;
+        }
+        assert_eq!(commit(&mut world, &a, 7), Ok(()), "the node has checked this epoch");
+        assert_eq!(a.heartbeat(&mut world), Ok(()));
+        for _ in 0..2 {
+            assert_eq!(commit(&mut world, &a, -1), Err(GroupError::Rebalancing));
+            assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
+        }
+        let requests = [world.send(a.join()), world.send(b.join())];
+        a.joined(world.answer(requests[0]));
+        a.sync(&mut world, &[("a", &[0])]);
+        assert_eq!(commit(&mut world, &a, -1), Ok(()));
+    }
 }
 
 #[test]

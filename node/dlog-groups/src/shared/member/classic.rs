@@ -4,12 +4,12 @@
 use super::Member;
 use crate::consumer_format::{self, NamedPartitions, Subscribed};
 use crate::machine::Topics;
-use crate::request::Partition;
+use crate::request::{Partition, Rights};
 use crate::shared::Subscription;
 use crate::state::{MemberValue, ProtocolValue};
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::{MonotonicTime, PartitionIndex};
+use dlog_core::{LogIndex, MonotonicTime, PartitionIndex};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -24,11 +24,25 @@ pub(in crate::shared) struct Classic {
     pub(in crate::shared) protocols: Vec<(String, Bytes)>,
     /// It was told to join again, and is removed unless it does so by then.
     pub(super) join_by: Option<MonotonicTime>,
+    /// The topics of its subscription that it may not read, and so doesn't get.
+    pub(in crate::shared) forbidden: BTreeSet<String>,
+    /// The index of the catalogue in which a heartbeat has last looked those up.
+    pub(in crate::shared) rights_as_of: LogIndex,
 }
 
 impl Classic {
     pub(in crate::shared) fn new(protocols: Vec<(String, Bytes)>) -> Classic {
-        Classic { protocols, join_by: None }
+        Classic { protocols, ..Classic::default() }
+    }
+
+    pub(in crate::shared) fn look_up(
+        &self,
+        names: BTreeSet<String>,
+        topics: &dyn Topics,
+    ) -> Subscription {
+        let readable = names.difference(&self.forbidden);
+        let topics = readable.filter_map(|name| topics.find(name)).collect();
+        Subscription { names, topics, ..Subscription::default() }
     }
 
     /// What the member subscribes to. `None` if the coordinator can't assign to it.
@@ -64,11 +78,6 @@ impl Classic {
     }
 }
 
-pub(in crate::shared) fn look_up(names: BTreeSet<String>, topics: &dyn Topics) -> Subscription {
-    let topics = names.iter().filter_map(|name| topics.find(name)).collect();
-    Subscription { names, topics, ..Subscription::default() }
-}
-
 /// Leaves out the partitions that don't exist.
 pub(in crate::shared) fn by_id(
     named: &NamedPartitions,
@@ -94,17 +103,18 @@ impl Member {
         topics: &dyn Topics,
     ) -> Member {
         let session = Duration::from_millis(value.session_ms.into());
+        let classic = Classic::load(value.protocols);
         Member {
             instance: value.instance,
             client: value.client,
             host: value.host,
             session,
             rebalance: Duration::from_millis(value.rebalance_ms.into()),
-            subscription: look_up(subscribed.topics.iter().cloned().collect(), topics),
+            subscription: classic.look_up(subscribed.topics.iter().cloned().collect(), topics),
             as_of: topics.as_of(),
             epoch: generation,
             sent_epoch: generation,
-            classic: Some(Classic::load(value.protocols)),
+            classic: Some(classic),
             expires: now.plus(session),
             ..Member::default()
         }
@@ -152,10 +162,29 @@ impl Member {
         topics: Option<&dyn Topics>,
     ) -> bool {
         self.expires = now.plus(self.session);
-        let Some(topics) = topics.filter(|topics| self.as_of < topics.as_of()) else {
-            return false;
-        };
-        self.subscribe(now, look_up(self.subscription.names.clone(), topics), topics.as_of())
+        topics.is_some_and(|topics| self.as_of < topics.as_of() && self.look_up_again(now, topics))
+    }
+
+    /// Returns whether its topics have changed.
+    pub(in crate::shared) fn take_rights(
+        &mut self,
+        now: MonotonicTime,
+        rights: Rights,
+        topics: &dyn Topics,
+    ) -> bool {
+        let Some(classic) = &mut self.classic else { return false };
+        classic.forbidden = rights.forbidden;
+        classic.rights_as_of = rights.as_of;
+        self.look_up_again(now, topics)
+    }
+
+    fn look_up_again(&mut self, now: MonotonicTime, topics: &dyn Topics) -> bool {
+        let Some(classic) = &self.classic else { return false };
+        self.subscribe(
+            now,
+            classic.look_up(self.subscription.names.clone(), topics),
+            topics.as_of(),
+        )
     }
 
     /// Whether it has to join again to come closer to its target. Its time for that then runs.

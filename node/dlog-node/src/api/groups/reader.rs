@@ -83,6 +83,7 @@ async fn enter(service: &GroupApi, first: v1::JoinGroupRequest) -> Result<Member
             kind: SOLE_READER.to_owned(),
             protocols: vec![("all".to_owned(), assignment::subscription(&topics))],
             names_id_first: false,
+            forbidden: Default::default(),
             fresh_id: Uuid::from_u128(crate::base::random::random().u128(..)).to_string(),
         };
         match service.context.ask_group(&group, Request::Join(join)).await? {

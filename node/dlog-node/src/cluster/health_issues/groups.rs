@@ -50,9 +50,10 @@ fn too_many_idle(node: &str, lags: &[TopicLag], coordinators: usize) -> Option<N
         detail: format!(
             "it coordinates {idle} of about {in_cluster} groups that have offsets and no consumer"
         ),
-        next: "delete the abandoned ones with `dlog group delete`, or let their offsets expire with \
+        next:
+            "delete the abandoned ones with `dlog group delete`, or let their offsets expire with \
                `dlog cluster defaults --config offsets.retention.minutes=90d --yes`"
-            .into(),
+                .into(),
         warning: true,
     })
 }

@@ -48,8 +48,7 @@ impl Activity {
         let empty_since_ms = self.empty_since_ms.get(&lag.group).copied();
         let retention = catalogue.expirations().of_offsets();
         let if_soon = |offset: &CommittedOffset| {
-            let warned_ms =
-                WARNED_MS_MAX.min(offset.kept_ms(retention)? / 2);
+            let warned_ms = WARNED_MS_MAX.min(offset.kept_ms(retention)? / 2);
             offset
                 .expires_ms(empty_since_ms, retention)
                 .filter(|at| at.saturating_sub_unsigned(warned_ms) <= now_ms)

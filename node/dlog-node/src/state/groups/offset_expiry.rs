@@ -55,7 +55,12 @@ impl OffsetExpiry {
         }
     }
 
-    async fn ask(self: Arc<Self>, replicas: Arc<Replicas>, now_ms: i64, retention: Option<Duration>) {
+    async fn ask(
+        self: Arc<Self>,
+        replicas: Arc<Replicas>,
+        now_ms: i64,
+        retention: Option<Duration>,
+    ) {
         let read = |catalogue: &Catalogue| Some(catalogue.expirations().of_offsets());
         let state = match replicas.confirm_unchanged(now_ms, retention, read).await {
             Ok(until_ms) => State::Confirmed { until_ms, at: Instant::now(), is_new: true },
