@@ -375,6 +375,9 @@ pub const SCRUB_EVERY_SECONDS: u64 = 3600;
 pub const SEGMENT_BYTES_DEFAULT: u64 = 64 * MIB as u64;
 /// Greatest value of `segment.bytes`; positions in an index are 32 bits.
 pub const SEGMENT_BYTES_MAX: u64 = 1 << 30;
+/// What a partition may hold beyond twice its `retention.bytes`. With less, a small limit would
+/// make a file for each few batches.
+pub const RETENTION_SLACK_BYTES: u64 = MIB as u64;
 /// Bytes of a segment of group 0's log. It is the smallest size, since only whole segments are
 /// dropped and this log grows slowly (about 200 bytes a command). With [`GROUP_ZERO_KEPT_BYTES`]
 /// there are about 64 segments at most.

@@ -237,9 +237,11 @@ impl TopicSettings {
         (value != UNLIMITED).then(|| value.parse().expect("settings are validated"))
     }
 
-    /// The size in bytes at which a segment ends and a new one begins.
+    /// The size in bytes at which a segment ends and a new one begins. Retention deletes whole
+    /// segments, so they are also small beside `retention.bytes`.
     pub fn segment_bytes(&self) -> u64 {
-        self.limit("segment.bytes").unwrap_or(u64::MAX)
+        let of_retention = self.retention_bytes().map(|keep| RETENTION_SLACK_BYTES.max(keep / 2));
+        self.limit("segment.bytes").unwrap_or(u64::MAX).min(of_retention.unwrap_or(u64::MAX))
     }
 
     /// The age in milliseconds at which the active segment ends; `None` if it is unlimited.

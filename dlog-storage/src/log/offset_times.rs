@@ -8,8 +8,9 @@ use crate::timeline::Timeline;
 use dlog_core::{MonotonicTime, Offset};
 use std::time::Duration;
 
-/// The beginnings and ends of the last four segments. Older ones have the times of their files.
-const ARRIVALS_KEPT: usize = 8;
+/// The beginnings and ends of so many segments are noted. Older ones have the times of their files.
+pub const SEGMENTS_REMEMBERED: usize = 4;
+const ARRIVALS_KEPT: usize = 2 * SEGMENTS_REMEMBERED;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct OffsetTimes {

@@ -6,6 +6,7 @@
 //! - Only whole ended segments are removed, the oldest first, and none that reaches above the high
 //!   watermark. So a log keeps up to one segment more than its settings say, and the active one.
 //! - By size: the oldest segment is removed if the others together still have the configured bytes.
+//!   A segment from the time of a higher limit is cut instead ([`trim_oversized`]).
 //! - By age: the oldest segment is removed when the configured age has passed since its newest
 //!   record arrived. The records' own timestamps don't count, because they may be years old at
 //!   arrival, or in a wrong unit. If the arrival time is *in the future* (the clock is wrong), the
@@ -20,6 +21,7 @@
 //!   age is suspended for [`SETTLE_MS`], so that an operator or a program can correct the clock. A
 //!   slew of at most [`SLEW_PPM`] isn't a jump. The first pass of a process only reads the clock.
 
+use dlog_core::limits::RETENTION_SLACK_BYTES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{Offset, TimestampMs};
 
@@ -83,6 +85,9 @@ pub struct RetentionPlan {
     pub log_start: Option<Offset>,
     /// Whether to end the active segment, so that a later pass can remove it.
     pub end_segment: bool,
+    /// The log start should move into the first segment, which ends here, as far as leaves the
+    /// configured bytes.
+    pub cut_below: Option<Offset>,
 }
 
 /// Decides for one log. `now` is the wall clock, or `None` if it can't be trusted. Then nothing is
@@ -129,7 +134,33 @@ pub fn plan(
         let ms = limits.segment_ms.map_or(ms, |segment_ms| segment_ms.clamp(ms / 100, ms));
         active.is_some_and(|segment| is_past(segment, ms, now) || log.active_ms >= ms)
     });
-    RetentionPlan { log_start: log_start.filter(|to| *to > log.log_start), end_segment }
+    RetentionPlan {
+        log_start: log_start.filter(|to| *to > log.log_start),
+        end_segment,
+        cut_below: None,
+    }
+}
+
+/// Completes a plan that leaves more than twice the bytes to `keep`. That happens only if the first
+/// segment is larger than the limit now allows, and deleting it whole would take the newest records.
+pub fn trim_oversized(log: &LogFacts<'_>, keep: u64, plan: &mut RetentionPlan) {
+    let below = log.segments.partition_point(|segment| segment.end <= log.log_start);
+    let kept = &log.segments[below..];
+    let Some(first) = kept.first() else { return };
+    if plan.log_start.is_some() || !is_oversized(kept, keep) {
+        return;
+    }
+    if !first.ended {
+        plan.end_segment = true;
+    } else if first.end <= log.high_watermark {
+        plan.cut_below = Some(first.end);
+    }
+}
+
+/// Whether these segments are more than a log with this limit may have.
+pub fn is_oversized(segments: &[SegmentFacts], keep: u64) -> bool {
+    let bytes: u64 = segments.iter().map(|segment| segment.bytes).sum();
+    bytes > keep.saturating_mul(2).saturating_add(RETENTION_SLACK_BYTES)
 }
 
 /// The offset below which all passes together would remove the records, if none were added until

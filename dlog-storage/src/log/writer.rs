@@ -6,6 +6,7 @@
 //! new segment. After [`Log::open`], appends begin at the checkpoint's end of the log and overwrite
 //! later bytes. So recovery rewrites all bytes that a crash may have damaged.
 
+mod cutting;
 mod direct;
 mod opening;
 mod repair;
@@ -50,6 +51,8 @@ pub struct Log<D: Disk> {
     ended: Arc<Vec<SegmentView<D>>>,
     /// Files before the local start. They are kept as long as a checkpoint names them.
     retired: Vec<Retired>,
+    /// The log start at which the first segment was found not worth a cut, or damaged.
+    uncut_at: Option<Offset>,
     names_unsynced: bool,
     /// Bytes appended since the last sync.
     unsynced_bytes: u64,
@@ -65,6 +68,17 @@ struct Retired {
     bytes: u64,
     /// The first checkpoint that doesn't name the file; `None` if there is none yet.
     unnamed_since: Option<u64>,
+}
+
+impl Retired {
+    /// A segment's file and its index.
+    fn files_of<D: Disk>(at: &SegmentView<D>) -> [Retired; 2] {
+        [(at.segment.path(), at.end), (at.segment.index_path(), 0)].map(|(path, bytes)| Retired {
+            path,
+            bytes,
+            unnamed_since: None,
+        })
+    }
 }
 
 /// A segment, and the work that the writer still has to do for it.

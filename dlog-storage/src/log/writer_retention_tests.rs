@@ -28,6 +28,72 @@ fn a_reader_goes_on_while_files_are_removed() {
     assert!(disk.list(DIR).is_err_and(|e| e.kind() == io::ErrorKind::NotFound));
 }
 
+/// One ended segment of 30 frames with two records each, in a log whose segments are now smaller.
+fn oversized(disk: &crate::SimDisk) -> (Log<crate::SimDisk>, Vec<Frame>) {
+    let mut log = create(disk, 0);
+    log.set_segment_bytes(u64::MAX);
+    let mut maker = FrameMaker::new(LogPoint::default());
+    let frames = Vec::from_iter((0..30).map(|number| {
+        maker.term = Term(1 + number as u64 / 9);
+        maker.records(&[number, number], 60)
+    }));
+    log.append(&frames)
+        .and_then(|()| log.end_segment())
+        .and_then(|()| log.sync())
+        .expect("written");
+    log.set_segment_bytes(1_000);
+    (log, frames)
+}
+
+#[test]
+fn a_cut_keeps_the_readable_records_whichever_checkpoint_a_start_finds() {
+    for log_start in 1..60 {
+        let disk = disk(log_start);
+        let (mut log, frames) = oversized(&disk);
+        let kept = payloads(&frames[log_start as usize / 2..]);
+        let read =
+            |log: &Log<_>| read_all(&log.reader(), Offset(log_start), 100).expect("readable");
+        log.set_log_start(Offset(log_start));
+        let before = log.state();
+        let written = log.reader().local_segments()[0].facts.written;
+        assert_eq!(log.cut_front(LogIndex(29)).expect("no error"), 0, "the producers need them");
+        let copied = log.cut_front(LogIndex(30)).expect("no error");
+        assert_eq!(copied > 0, log_start >= 30, "{log_start}");
+        assert!(!log.has_front_to_cut() || copied > 1_000, "it isn't tried for ever");
+        assert_eq!(read(&log), kept);
+        log.sync().expect("synced");
+
+        let after = log.state();
+        let mut log = open(&disk, &after, 0);
+        assert_eq!(
+            (read(&log), log.reader().local_segments()[0].facts.written),
+            (kept.clone(), written)
+        );
+        assert_eq!(log.reader().term_of(Offset(59)), Some(Term(4)));
+        if log_start % 2 == 0 {
+            assert_eq!(read(&open(&disk, &before, 0)), kept);
+        } else if copied > 0 {
+            log.note_checkpoint(1);
+            log.remove_retired(2).expect("removed");
+            assert_eq!((log.bytes(), read(&log)), (copied, kept));
+            assert_eq!(disk.list(DIR).expect("listed").len(), 2, "a segment and its index");
+        }
+    }
+}
+
+#[test]
+fn the_start_of_the_last_bytes_leaves_them_and_little_more() {
+    let (log, frames) = oversized(&disk(1));
+    let frame_bytes = frames[0].encoded_bytes() as u64;
+    let slack = crate::testing::OPTIONS.index_interval_bytes + 2 * frame_bytes;
+    for keep in (1..30 * frame_bytes).step_by(97) {
+        let start = log.reader().start_of_last_bytes(keep).expect("readable");
+        let held = log.reader().held_bytes(start, LogIndex(30)).expect("readable");
+        assert!((keep..keep + slack).contains(&held), "{held} of {keep}");
+    }
+    assert_eq!(log.reader().start_of_last_bytes(u64::MAX).expect("readable"), Offset(0));
+}
+
 #[test]
 fn a_term_whose_records_are_deleted_ends_at_the_log_start() {
     let disk = disk(1);

@@ -18,6 +18,9 @@ use dlog_core::{LogId, LogIndex, ReplicaId, TimestampMs};
 /// This is more than there are messages in flight. If an arrival is dropped, records are only kept
 /// longer.
 const ARRIVALS_MAX: usize = 1024;
+/// A checkpoint cuts no further segment once it has copied so many bytes. The copies need room on a
+/// disk that may be full, and the flusher writes nothing else meanwhile.
+const CUT_BYTES_PER_CHECKPOINT: u64 = 16 * dlog_core::limits::MIB as u64;
 
 impl<D: Disk> Replica<D> {
     /// The last entry of a state machine's log that only followers may still need. Frames that
@@ -54,8 +57,10 @@ impl<D: Disk> SegmentSide<D> {
             done => done?,
         }
         let log = self.replicas.get_mut(&replica).and_then(|known| known.log.as_mut());
-        let ended = log.map_or(Ok(()), Log::end_segment);
-        ended.map_err(|error| self.poison.judge(error))
+        let Some(log) = log else { return Ok(()) };
+        log.end_segment().map_err(|error| self.poison.judge(error))?;
+        self.removal_owed |= log.has_front_to_cut();
+        Ok(())
     }
 
     /// Adopts the arrival time of an entry on another replica ([`Log::note_arrival`]). If this
@@ -134,6 +139,7 @@ impl<D: Disk> SegmentSide<D> {
     /// Retires segments that aren't needed, so that the checkpoint with this sequence doesn't name
     /// them.
     pub(super) fn retire(&mut self, sequence: u64) -> Result<(), StorageError> {
+        let mut copied = 0;
         for (replica, known) in &mut self.replicas {
             let through =
                 known.compactable(self.state_synced.get(replica).copied().unwrap_or_default());
@@ -143,9 +149,7 @@ impl<D: Disk> SegmentSide<D> {
                     (Some(options), _) => {
                         log.retire_synced(through, options.kept_entries, options.kept_bytes)
                     }
-                    (None, Some(through)) => log
-                        .retire_replaced(through)
-                        .and_then(|replaced| Ok(log.retire_below_log_start(through)? | replaced)),
+                    (None, Some(through)) => retire_deleted(log, through, &mut copied),
                     (None, None) => Ok(false),
                 };
             match retired {
@@ -169,9 +173,24 @@ impl<D: Disk> SegmentSide<D> {
                 log.remove_retired(sequence)?;
             }
             // More may have been replaced after this checkpoint took its tables.
-            owed |= log.has_retired() || log.replaced_segments(LogIndex::MAX) > 0;
+            owed |= log.has_retired()
+                || log.replaced_segments(LogIndex::MAX) > 0
+                || log.has_front_to_cut();
         }
         self.removal_owed = owed;
         Ok(())
     }
+}
+
+/// Retires what a partition's log no longer needs. Returns whether its local start has moved.
+/// `copied` counts the bytes of this checkpoint's cuts.
+fn retire_deleted<D: Disk>(
+    log: &mut Log<D>,
+    through: LogIndex,
+    copied: &mut u64,
+) -> Result<bool, StorageError> {
+    let is_retired = log.retire_replaced(through)? | log.retire_below_log_start(through)?;
+    let cut = if *copied < CUT_BYTES_PER_CHECKPOINT { log.cut_front(through)? } else { 0 };
+    *copied += cut;
+    Ok(is_retired || cut > 0)
 }

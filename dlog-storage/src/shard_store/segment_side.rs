@@ -404,7 +404,7 @@ impl<D: Disk> SegmentSide<D> {
             WriteOp::Truncate { from } => log.truncate(*from)?,
             WriteOp::LogStart(offset) => {
                 log.set_log_start(*offset);
-                self.removal_owed |= log.has_below_log_start();
+                self.removal_owed |= log.has_below_log_start() || log.has_front_to_cut();
             }
             WriteOp::Reset(point) => log.reset(*point)?,
             WriteOp::Delete { .. } => {

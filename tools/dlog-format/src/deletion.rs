@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 /// A change must be possible while a partition has no leader.
 const COUNT_WITHIN: Duration = Duration::from_secs(5);
 
-/// The records that a change would delete within a minute.
+/// The records that a change would delete, or that are older than its limit within a minute.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Deletion)]
 pub struct DeletionJson {

@@ -6,6 +6,7 @@ use crate::error::StorageError;
 use crate::log::index::IndexEntry;
 use crate::log::segment::SEGMENT_HEADER_BYTES;
 use crate::log::view::{SegmentView, View};
+use dlog_core::compaction::CompactionState;
 use dlog_core::{Frame, LogIndex, Offset};
 
 impl<D: Disk> LogReader<D> {
@@ -17,6 +18,32 @@ impl<D: Disk> LogReader<D> {
     /// [`StorageError::Corrupt`] if there is damage at either end; [`StorageError::Io`].
     pub fn held_bytes(&self, from: Offset, through: LogIndex) -> Result<u64, StorageError> {
         self.shared.with_view(|view| self.held_in(view, from, through))
+    }
+
+    /// The last offset of the index from which on the log has `bytes` or more. It is the log start
+    /// if the log has fewer, or was compacted: then its frames aren't in the order of its offsets.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn start_of_last_bytes(&self, bytes: u64) -> Result<Offset, StorageError> {
+        self.shared.with_view(|view| {
+            let mut excess = view.segments_from(|_| false).map(|at| at.end).sum::<u64>();
+            excess = excess.saturating_sub(bytes);
+            if view.compaction != CompactionState::default() {
+                return Ok(view.log_start);
+            }
+            for at in view.segments_from(|_| false) {
+                if excess < at.end {
+                    let leaves_enough = |entry: &IndexEntry| u64::from(entry.position) <= excess;
+                    let open = self.shared.open(at)?;
+                    let walk =
+                        open.walk_to(&self.shared.disk, at.end, self.chunk(0), leaves_enough);
+                    return Ok(walk.offset().max(view.log_start));
+                }
+                excess -= at.end;
+            }
+            Ok(view.last.next_offset)
+        })
     }
 
     fn held_in(

@@ -104,6 +104,7 @@ impl<D: Disk> Log<D> {
             next_generation: state.next_generation,
             ended: Arc::default(),
             retired: Vec::new(),
+            uncut_at: None,
             names_unsynced: false,
             unsynced_bytes: 0,
             damage: Vec::new(),

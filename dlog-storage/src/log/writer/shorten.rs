@@ -201,12 +201,7 @@ impl<D: Disk> Log<D> {
         let gone: Vec<Live<D>> = self.segments.drain(..count).collect();
         self.local_start = gone[count - 1].at.last;
         self.clip_term_starts();
-        for live in gone {
-            let path = live.at.segment.path();
-            let index = live.at.segment.index_path();
-            self.retired.push(Retired { path, bytes: live.at.end, unnamed_since: None });
-            self.retired.push(Retired { path: index, bytes: 0, unnamed_since: None });
-        }
+        self.retired.extend(gone.iter().flat_map(|live| Retired::files_of(&live.at)));
         self.renew_ended();
         self.publish();
         Ok(true)

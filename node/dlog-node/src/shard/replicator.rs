@@ -11,7 +11,7 @@ use super::disk_health::DiskWatch;
 use super::inbox::{AdmissionPermit, FromPeers, Inbox, NewReplica, ReplyResult, ShardMessage};
 use super::read_thread::ReadRequest;
 use super::replicas::deletions::Confirmed;
-use super::retention::{Retention, confirmed_log_start};
+use super::retention::{Retention, planned_log_start};
 use crate::base::clock::Clock;
 use crate::base::clock::agreement::ClockAgreement;
 use crate::shard::apply::ApplySenders;
@@ -29,6 +29,7 @@ use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, Reques
 use dlog_metrics::Metrics;
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Replicator, SegmentCommand};
 use dlog_storage::log::retention::RetentionLimits;
+use dlog_storage::log::retention::RetentionPlan;
 use outputs::{Port, Published};
 use repairs::Repairs;
 use std::collections::BTreeMap;
@@ -427,30 +428,29 @@ impl ReplicatorShell {
     fn retain(&mut self, now: MonotonicTime) {
         for (replica, to) in self.retention.take_searches() {
             // The limits may have changed during the search.
-            if self
-                .plan_retention(now, replica)
-                .is_some_and(|(_, allowed)| allowed >= to.bound().offset)
-            {
+            if self.plan_retention(now, replica).is_some_and(|(_, plan)| {
+                plan.log_start.or(plan.cut_below) >= Some(to.bound().offset)
+            }) {
                 self.move_log_start(replica, to);
             }
         }
         for replica in self.retention.due(now, || self.port.channels.clock_agreement.wall_clock()) {
-            let Some((handle, to)) = self.plan_retention(now, replica) else { continue };
+            let Some((handle, plan)) = self.plan_retention(now, replica) else { continue };
             let (limits, result) = self.retention.begin_search(replica);
             let replicas = Arc::clone(&self.port.replicas);
             let search = async move {
-                result.send(confirmed_log_start(&replicas, &handle, to, limits).await)
+                result.send(planned_log_start(&replicas, &handle, plan, limits).await)
             };
             self.port.channels.runtime.spawn(search);
         }
     }
 
-    /// Ends the active segment of a log if it is due, and returns a leader's new log start.
+    /// Ends the active segment of a log if it is due, and returns a leader's plan if it deletes.
     fn plan_retention(
         &mut self,
         now: MonotonicTime,
         replica: ReplicaId,
-    ) -> Option<(Arc<ReplicaHandle>, Offset)> {
+    ) -> Option<(Arc<ReplicaHandle>, RetentionPlan)> {
         let progress = *self.port.published.get(&replica)?.progress.borrow();
         let handle = self.port.replicas.get(*self.port.logs.get(&replica)?)?;
         let segments = handle.reader()?.segments()?;
@@ -464,7 +464,7 @@ impl ReplicatorShell {
         if progress.role != Role::Leader {
             return None;
         }
-        Some((handle, plan.log_start?))
+        plan.log_start.or(plan.cut_below).map(|_| (handle, plan))
     }
 
     fn move_log_start(&mut self, replica: ReplicaId, to: Confirmed<LogStart>) {

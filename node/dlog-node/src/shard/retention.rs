@@ -16,7 +16,9 @@ use dlog_consensus::LogStart;
 use dlog_core::{LogIndex, MonotonicTime, Offset, ReplicaId, TimestampMs};
 use dlog_replication::TopicSettings;
 use dlog_storage::Ages;
-use dlog_storage::log::retention::{LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan};
+use dlog_storage::log::retention::{
+    LogFacts, RetentionLimits, RetentionPlan, SegmentFacts, plan, trim_oversized,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +60,23 @@ pub async fn confirmed_log_start(
         })
         .await
         .ok()
+}
+
+/// The confirmed log start for a plan. Only the index of a segment tells where to cut it.
+pub async fn planned_log_start(
+    replicas: &Replicas,
+    handle: &Arc<ReplicaHandle>,
+    plan: RetentionPlan,
+    limits: RetentionLimits,
+) -> Found {
+    let to = match plan.log_start {
+        Some(to) => to,
+        None => {
+            let found = PartitionReader::committed(handle).start_of_last_bytes(limits.bytes?).await;
+            Some(found.ok()?.min(plan.cut_below?)).filter(|to| *to > handle.log_start())?
+        }
+    };
+    confirmed_log_start(replicas, handle, to, limits).await
 }
 
 /// The state of a log between two passes.
@@ -148,11 +167,12 @@ impl Retention {
         };
         let segments =
             Vec::from_iter(segments.iter().map(|segment| ages.dated(*segment, now, self.wall)));
-        plan(
-            &LogFacts { log_start, high_watermark, segments: &segments, active_ms },
-            limits,
-            self.wall,
-        )
+        let log = LogFacts { log_start, high_watermark, segments: &segments, active_ms };
+        let mut plan = plan(&log, limits, self.wall);
+        if let Some(keep) = limits.bytes {
+            trim_oversized(&log, keep, &mut plan);
+        }
+        plan
     }
 
     /// Notes that the search for a planned log start begins. Returns the limits of that plan, and

@@ -4,19 +4,22 @@ use super::refuse_setting;
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::base::clock::wall_clock;
-use crate::shard::read::PartitionReader;
+use crate::shard::read::{PartitionReader, TimeQuery};
 use crate::shard::replicas::ReplicaHandle;
+use crate::shard::retention::limits_of;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, PartitionIndex, TimestampMs};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{Deletion, DescribeDeletionRequest};
 use dlog_replication::TopicSettings;
-use dlog_storage::log::retention::{RetentionLimits, forecast};
+use dlog_storage::log::offset_times::SEGMENTS_REMEMBERED;
+use dlog_storage::log::retention::{RetentionLimits, forecast, is_oversized};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What goes within this time counts, since nobody could undo the change sooner.
+/// What is older than the limit within this time counts, since nobody could undo the change sooner.
 const HORIZON_MS: i64 = 60_000;
 const SEGMENTS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -50,34 +53,64 @@ pub async fn describe(
     handle.in_segments(end, deadline).await?;
     // Only a pass over all keys could tell what compaction removes, and only the store knows its
     // objects.
-    let local = if compacts { None } else { expired_below(context, &handle, &after) };
+    let local =
+        if compacts { None } else { expired_below(context, &handle, &after, deadline).await? };
+    let is_estimate = local.is_some_and(|local| local.is_estimate);
+    let local = local.map(|local| local.below);
     let start = handle.log_start();
     let to = local.unwrap_or(end).max(handle.local_start()).min(end);
     let records = PartitionReader::committed(&handle).count_records(start..to.max(start)).await?;
     let records = records.saturating_sub(context.skipped_in(&handle, start..to));
     Ok(Deletion {
         records,
-        is_upper_bound: records > 0 && (local < Some(to) || progress.has_transactions),
+        is_upper_bound: records > 0
+            && (is_estimate || local < Some(to) || progress.has_transactions),
     })
 }
 
-fn expired_below(
+#[derive(Clone, Copy)]
+struct Expired {
+    below: Offset,
+    is_estimate: bool,
+}
+
+async fn expired_below(
     context: &NodeContext,
-    handle: &ReplicaHandle,
+    handle: &Arc<ReplicaHandle>,
     settings: &TopicSettings,
-) -> Option<Offset> {
-    let mut segments = handle.reader()?.segments()?;
-    let ages = handle.ages();
+    deadline: Instant,
+) -> Result<Option<Expired>, ErrorDetail> {
+    let Some(mut segments) = handle.reader().and_then(|reader| reader.segments()) else {
+        return Ok(None);
+    };
+    let ages = handle.ages().clone();
+    let now = context.clock.now();
     let wall = wall_clock();
     for segment in &mut segments {
         // The replicas agree on ages only while the topic has a limit.
-        segment.written =
-            segment.written.min(ages.dated(*segment, context.clock.now(), Some(wall)).written);
+        segment.written = segment.written.min(ages.dated(*segment, now, Some(wall)).written);
     }
-    let limits = RetentionLimits {
-        bytes: settings.retention_bytes(),
-        ms: settings.retention_ms(),
-        segment_ms: None,
+    let limits = RetentionLimits { segment_ms: None, ..limits_of(settings) };
+    let then = TimestampMs(wall.0 + HORIZON_MS);
+    let mut below = forecast(&segments, limits, then);
+    let kept = &segments[segments.partition_point(|segment| segment.end <= below)..];
+    let reader = PartitionReader::committed(handle);
+    if let Some(keep) = limits.bytes.filter(|keep| is_oversized(kept, *keep)) {
+        below = below.max(reader.start_of_last_bytes(keep).await?);
+    }
+    let (Some(ms), Some(first)) = (limits.ms, kept.first()) else {
+        return Ok(Some(Expired { below, is_estimate: false }));
     };
-    Some(forecast(&segments, limits, TimestampMs(wall.0 + HORIZON_MS)))
+
+    // A segment with one new record may begin with old ones. A replica remembers when its last
+    // segments began, and only timestamps tell more.
+    let is_old = ages.seen.age_of_first(Some(first), now) + HORIZON_MS as u64 > ms;
+    if !is_old && kept.len() <= SEGMENTS_REMEMBERED {
+        return Ok(Some(Expired { below, is_estimate: false }));
+    }
+    let query = TimeQuery::AtOrAfter(TimestampMs(then.0.saturating_sub_unsigned(ms)));
+    let young = reader.find_time(query, first.end, deadline).await?.unwrap_or(first.end);
+    let says_nothing = young <= first.start && is_old;
+    let old = if says_nothing { first.end } else { young };
+    Ok(Some(Expired { below: below.max(old), is_estimate: old > below }))
 }

@@ -31,6 +31,15 @@ impl PartitionReader {
             .unwrap_or(offsets))
     }
 
+    /// The offset from which on the log has a little more than these bytes.
+    ///
+    /// # Errors
+    /// If the log can't be read.
+    pub async fn start_of_last_bytes(&self, bytes: u64) -> Result<Offset, ErrorDetail> {
+        let found = self.with_segments(false, move |reader| reader.start_of_last_bytes(bytes));
+        Ok(found.await?.unwrap_or_default())
+    }
+
     /// The offset at which the last `count` records below `end` begin; the log start if there are
     /// fewer.
     async fn last_records(&self, count: u64, end: Offset) -> Result<Offset, ErrorDetail> {
