@@ -72,7 +72,6 @@ impl fmt::Display for Level {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
     pub level: Level,
-    pub is_level_set: bool,
     pub policy: JsonPolicy,
     pub validates: bool,
 }
@@ -83,7 +82,6 @@ impl Rules {
         let level = config.get(LEVEL).and_then(Value::as_str).and_then(|text| text.parse().ok());
         Rules {
             level: level.unwrap_or(Level { backward: true, forward: false, is_transitive: false }),
-            is_level_set: level.is_some(),
             policy: if config.get(POLICY) == Some(&json!("LENIENT")) {
                 JsonPolicy::Lenient
             } else {

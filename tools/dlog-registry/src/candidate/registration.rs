@@ -20,8 +20,6 @@ const BYTES_MAX: usize = 192 * MIB;
 pub struct Options {
     /// Judges the schema, and writes nothing.
     pub is_dry_run: bool,
-    /// An incompatible schema gets only a warning, unless a level has been set.
-    pub is_lenient: bool,
     /// See [`Candidate::in_subject`].
     pub(crate) is_loose: bool,
     /// Whether a schema that is an older version already becomes the newest one too.
@@ -35,7 +33,7 @@ pub struct Options {
 impl Options {
     /// Those of `dlog schema add`.
     pub fn of_command(is_dry_run: bool) -> Options {
-        Options { is_dry_run, is_lenient: !is_dry_run, ..Options::default() }
+        Options { is_dry_run, ..Options::default() }
     }
 }
 
@@ -43,7 +41,6 @@ pub struct Added {
     pub version: Arc<Registered>,
     /// False if the subject had this schema already.
     pub is_new: bool,
-    pub warnings: Vec<String>,
 }
 
 type Judged = Result<Step<(Vec<Edit>, Added)>>;
@@ -112,10 +109,7 @@ fn feature_of(schema: &Registered) -> Option<&'static str> {
 }
 
 fn unchanged(version: &Arc<Registered>) -> Judged {
-    Ok(Step::Done((
-        Vec::new(),
-        Added { version: Arc::clone(version), is_new: false, warnings: Vec::new() },
-    )))
+    Ok(Step::Done((Vec::new(), Added { version: Arc::clone(version), is_new: false })))
 }
 
 impl Candidate {
@@ -136,7 +130,7 @@ impl Candidate {
         // Usually the schema is new, so one batch of the parser gets all that this needs.
         let mut work = match self.in_subject(state, false, options.is_loose) {
             Step::Done(Some(old)) if is_asked_for(&old) => return unchanged(old),
-            Step::Done(_) => return self.add(state, options, is_importing),
+            Step::Done(_) => return self.add(state, is_importing),
             Step::Parse(work) => work,
         };
         if let Step::Parse(more) = self.differences(state, &self.predecessors(state)) {
@@ -165,7 +159,7 @@ impl Candidate {
         Ok(())
     }
 
-    fn add(&self, state: &State, options: Options, is_importing: bool) -> Judged {
+    fn add(&self, state: &State, is_importing: bool) -> Judged {
         self.check_subject(state)?;
         let version = self.next_version(state)?;
         if is_importing {
@@ -176,10 +170,10 @@ impl Candidate {
                 .refuse("only the mode IMPORT lets a client choose an id or a version");
         }
         self.check_new(state)?;
-        let warnings = match self.differences(state, &self.predecessors(state)) {
+        match self.differences(state, &self.predecessors(state)) {
             Step::Parse(work) => return Ok(Step::Parse(work)),
-            Step::Done(differences) => self.enforce(state, differences, options)?,
-        };
+            Step::Done(differences) => self.enforce(state, &differences?)?,
+        }
         let new = match self.anywhere(state) {
             Step::Parse(work) => return Ok(Step::Parse(work)),
             // Confluent's registry drops a record whose id has another text.
@@ -188,25 +182,15 @@ impl Candidate {
             }
             Step::Done(None) => self.stored(version, id_after(state.highest_id(), 1)?),
         };
-        let added = Added { version: Arc::new(new.clone()), is_new: true, warnings };
+        let added = Added { version: Arc::new(new.clone()), is_new: true };
         Ok(Step::Done((vec![Edit::Version(new)], added)))
     }
 
-    /// Returns the warnings.
-    fn enforce(
-        &self,
-        state: &State,
-        differences: Result<Vec<String>>,
-        options: Options,
-    ) -> Result<Vec<String>> {
-        let Rules { level, is_level_set, .. } = Rules::of(state, &self.subject);
-        if options.is_lenient && !is_level_set {
-            return Ok(differences.unwrap_or_else(|unknown| vec![unknown.message]));
-        }
-        let differences = differences?;
+    fn enforce(&self, state: &State, differences: &[String]) -> Result<()> {
         if differences.is_empty() {
-            return Ok(differences);
+            return Ok(());
         }
+        let level = Rules::of(state, &self.subject).level;
         let command =
             text::command("dlog schema config", &[&self.subject], "--compatibility LEVEL");
         Code::Incompatible.refuse(format!(
@@ -291,9 +275,6 @@ impl Candidate {
             .chain([new.clone()])
             .map(Edit::Version)
             .collect();
-        Ok(Step::Done((
-            edits,
-            Added { version: Arc::new(new), is_new: true, warnings: Vec::new() },
-        )))
+        Ok(Step::Done((edits, Added { version: Arc::new(new), is_new: true })))
     }
 }

@@ -186,7 +186,7 @@ impl Adding<'_> {
         let added = own
             .register(&self.session.client, subject, new, Options::of_command(self.is_dry_run))
             .await;
-        let dlog_registry::Added { version, is_new, warnings } = added.map_err(|mut refusal| {
+        let dlog_registry::Added { version, is_new } = added.map_err(|mut refusal| {
             if refusal.code == Code::InvalidSchema {
                 refusal.message += "\n\
                                     next: correct the file; if it uses other schemas, give \
@@ -194,7 +194,6 @@ impl Adding<'_> {
             }
             error_of(refusal)
         })?;
-        warnings.iter().for_each(|warning| out::note(format!("warning: {}", escape(warning))));
         // Another schema may take this id first.
         Ok(Added {
             id: if is_new && self.is_dry_run { None } else { version.id },
