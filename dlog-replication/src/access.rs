@@ -160,10 +160,21 @@ impl Access {
         let owns = matches!(resource, Resource::Group | Resource::TransactionalId)
             && Access::owns_names(user)
             && name.strip_prefix(user).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        owns || self.has_grant(user, operation, resource, name)
+    }
+
+    /// As [`Access::allows`], without the names that a user owns.
+    pub fn has_grant(
+        &self,
+        user: &str,
+        operation: Operation,
+        resource: Resource,
+        name: &str,
+    ) -> bool {
         let granted = |user| {
             self.rights.get(user).is_some_and(|rights| rights.allows(operation, resource, name))
         };
-        owns || granted(user) || granted(EVERY_USER)
+        granted(user) || granted(EVERY_USER)
     }
 
     /// Whether a client without a login may do this, as [`ANONYMOUS`]. What was meant for users

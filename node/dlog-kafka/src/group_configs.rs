@@ -87,6 +87,13 @@ pub async fn alter(
     if group.is_empty() || group.len() > NAME_BYTES_MAX {
         return refused(format!("a group's name has 1 to {NAME_BYTES_MAX} bytes"));
     }
+    broker.queues.check_alteration(&broker.caller, group).await.map_err(|error| {
+        if error.code == ErrorCode::PermissionDenied {
+            (ResponseError::GroupAuthorizationFailed.code(), error.message)
+        } else {
+            (ResponseError::RequestTimedOut.code(), error.message)
+        }
+    })?;
     // As in Kafka, an unknown setting may be deleted.
     for (name, value) in all.iter().filter(|(name, _)| names().all(|known| known != *name)) {
         if let Some(value) = value {

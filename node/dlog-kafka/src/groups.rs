@@ -116,6 +116,7 @@ fn offsets_bytes(offsets: &[(Partition, CommittedOffset)]) -> usize {
 pub(super) fn not_here(error: &ErrorDetail) -> ResponseError {
     match error.code {
         ErrorCode::Unsupported => ResponseError::UnsupportedVersion,
+        ErrorCode::PermissionDenied => ResponseError::GroupAuthorizationFailed,
         // `CoordinatorLoadInProgress` would end members of aiokafka whose heartbeat gets it.
         _ => ResponseError::NotCoordinator,
     }

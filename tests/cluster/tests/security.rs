@@ -7,6 +7,7 @@ mod foreign_names;
 mod listeners;
 mod names;
 mod oidc;
+mod owners;
 mod passwords;
 mod peers;
 mod permissions;

@@ -7,6 +7,7 @@ pub mod finding;
 pub(crate) mod gathering;
 pub mod members;
 mod membership;
+mod owners;
 mod queue_changes;
 mod reader;
 mod show;
@@ -397,6 +398,7 @@ impl GroupApi {
         request: v1::DeleteGroupRequest,
     ) -> Result<v1::DeleteGroupResponse, ErrorDetail> {
         self.check(caller, Operation::Delete, &request.group, &request.topics)?;
+        self.check_change(caller, Operation::Delete, &request.group).await?;
         if self.is_unused().await? {
             return Err(unknown_group(&request.group));
         }

@@ -26,7 +26,7 @@ pub use source::Source;
 pub use take::{Jobs, Take, Taken};
 
 use super::groups::{GroupApi, refusal, unexpected};
-use crate::auth::Caller;
+use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::shard::read::Splits;
@@ -128,6 +128,12 @@ impl QueueApi {
         name: &str,
         request: GroupRequest,
     ) -> Result<Result<dlog_groups::Answer, GroupError>, ErrorDetail> {
+        if let GroupRequest::Delete { .. }
+        | GroupRequest::DeleteOffsets { .. }
+        | GroupRequest::DeleteUnusedOffsets { .. } = request
+        {
+            self.groups.check_change(caller, Operation::Delete, name).await?;
+        }
         let what = match &request {
             GroupRequest::Delete { .. } => self.groups.deletion_entry(name, &[]).await?,
             GroupRequest::DeleteOffsets { topics, .. } if !topics.is_empty() => {

@@ -137,6 +137,23 @@ impl Caller {
         self.is_granted(&self.auth.rules.borrow(), permission)
     }
 
+    /// Whether authentication is on, and only the user's name gives it this permission.
+    pub fn has_only_by_name(&self, permission: Permission<'_>) -> bool {
+        let rules = self.auth.rules.borrow();
+        let Permission { operation, resource, name } = permission;
+        rules.mode != Mode::Open
+            && self.is_granted(&rules, permission)
+            && self
+                .login
+                .user()
+                .is_some_and(|user| !rules.access.has_grant(user, operation, resource, name))
+    }
+
+    /// Whether this caller may read the topic's records, and so what workers have said of them.
+    pub fn reads_topic(&self, name: &str) -> bool {
+        self.auth.is_open() || self.has(Permission::topic(Operation::Read, name))
+    }
+
     /// Whether this caller may see the topic in a list.
     pub fn sees_topic(&self, name: &str) -> bool {
         self.auth.is_open() || self.has(Permission::topic(Operation::Describe, name))

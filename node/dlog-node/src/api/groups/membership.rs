@@ -52,7 +52,7 @@ impl GroupApi {
         caller: &Caller,
         request: v1::RemoveMemberRequest,
     ) -> Result<v1::RemoveMemberResponse, ErrorDetail> {
-        self.check(caller, Operation::Read, &request.group, [])?;
+        self.check_change(caller, Operation::Read, &request.group).await?;
         if request.instance.is_empty() {
             return Err(invalid_argument("`instance` is missing"));
         }

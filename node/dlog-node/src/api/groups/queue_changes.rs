@@ -86,6 +86,7 @@ impl GroupApi {
         topics: Vec<String>,
         is_copied: bool,
     ) -> Result<Option<String>, ErrorDetail> {
+        self.check_change(caller, Operation::Read, name).await?;
         let Some(known) = self.queue_to_decide_on(name).await? else { return Ok(None) };
         let added = allow_topics(caller, &known, &topics, value(&known.settings, DEAD_LETTER))?;
         if is_copied {

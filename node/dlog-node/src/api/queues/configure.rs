@@ -91,6 +91,10 @@ impl QueueApi {
                     )?
                 }
             };
+            let alters = Permission::group(Operation::AlterConfigs, &request.queue);
+            if what.is_some() && caller.has_only_by_name(alters) {
+                self.check_alteration(caller, &request.queue).await?;
+            }
             let what = if request.dry_run { None } else { what };
             let error = match audit::record(
                 self.context(),
@@ -114,6 +118,14 @@ impl QueueApi {
                 return Err(error);
             }
         }
+    }
+
+    /// Checks the permission to change the settings of a queue or a group.
+    ///
+    /// # Errors
+    /// `permission_denied`, and those of the coordinator.
+    pub async fn check_alteration(&self, caller: &Caller, name: &str) -> Result<(), ErrorDetail> {
+        self.groups.check_change(caller, Operation::AlterConfigs, name).await
     }
 
     /// Makes a change that its caller may make.

@@ -62,6 +62,9 @@ impl QueueApi {
             message!(ListFailuresResponse { failures: failures })
         };
         all.failures.retain(|one| one.jobs.as_ref().is_some_and(|it| caller.sees_topic(&it.topic)));
+        for failure in &mut all.failures {
+            super::jobs::hide_reason(caller, failure.jobs.as_ref(), &mut failure.reason);
+        }
         Ok(all)
     }
 
@@ -74,7 +77,7 @@ impl QueueApi {
         caller: &Caller,
         request: v1::DiscardDelayedRequest,
     ) -> Result<v1::DiscardDelayedResponse, ErrorDetail> {
-        self.groups.check(caller, Operation::AlterConfigs, &request.queue, [])?;
+        self.groups.check_change(caller, Operation::AlterConfigs, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
         self.check_schedules("discarding delayed jobs").await?;
         self.check_may_exist(&request.queue).await?;
@@ -101,7 +104,7 @@ impl QueueApi {
         caller: &Caller,
         request: v1::HurryRequest,
     ) -> Result<v1::HurryResponse, ErrorDetail> {
-        self.groups.check(caller, Operation::AlterConfigs, &request.queue, [])?;
+        self.groups.check_change(caller, Operation::AlterConfigs, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
         self.check_upgraded("retrying delayed jobs").await?;
         self.check_may_exist(&request.queue).await?;

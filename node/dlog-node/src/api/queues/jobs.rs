@@ -118,7 +118,7 @@ impl QueueApi {
             DeadJobsChange::Discard => (DeadChange::Discard, Operation::AlterConfigs, "discard"),
             DeadJobsChange::Restore => (DeadChange::Restore, Operation::AlterConfigs, "restore"),
         };
-        self.groups.check(caller, operation, &request.queue, [])?;
+        self.groups.check_change(caller, operation, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
         self.check_lists_jobs(&request.queue).await?;
         let what = format!("{verb} {count} dead jobs of queue {}", quote(&request.queue));
@@ -180,6 +180,13 @@ pub(super) fn visible(caller: &Caller, mut page: v1::ListJobsResponse) -> v1::Li
     let hidden = page.jobs.extract_if(.., |jobs| !caller.sees_topic(&jobs.topic));
     page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
     page
+}
+
+/// A reason may quote its job, so it needs the right to read the job's topic.
+pub(super) fn hide_reason(caller: &Caller, jobs: Option<&JobRange>, reason: &mut String) {
+    if !caller.reads_topic(jobs.map_or("", |jobs| &jobs.topic)) {
+        reason.clear();
+    }
 }
 
 pub(super) fn span(jobs: &JobRange) -> Span {

@@ -66,6 +66,9 @@ impl QueueApi {
         hide_topics(caller, details.described.get_or_insert_default());
         details.letter_topics.retain(|topic| caller.sees_topic(topic));
         details.delays.retain(|delays| caller.sees_topic(&delays.topic));
+        for delays in details.delays.iter_mut().filter(|it| !caller.reads_topic(&it.topic)) {
+            delays.reason.clear();
+        }
         Ok(details)
     }
 
@@ -136,6 +139,9 @@ impl QueueApi {
             .filter_map(|range| range.jobs);
         page.hidden += hidden.map(|jobs| jobs.end - jobs.first).sum::<u64>();
         page.deaths.retain(|death| !is_hidden(&death.jobs));
+        for death in &mut page.deaths {
+            super::jobs::hide_reason(caller, death.jobs.as_ref(), &mut death.reason);
+        }
         Ok(page)
     }
 
@@ -211,7 +217,7 @@ impl QueueApi {
             v1::LetterChange::Release => (LetterChange::Release, Operation::Read, None),
             _ => return Err(invalid_argument("the change is missing or unknown")),
         };
-        self.groups.check(caller, operation, &request.queue, [])?;
+        self.groups.check_change(caller, operation, &request.queue).await?;
         if request.ranges.len() > PAGE_RANGES_MAX
             || !request.ranges.iter().all(|range| is_valid(range, change))
         {

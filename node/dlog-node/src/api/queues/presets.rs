@@ -62,6 +62,9 @@ impl QueueApi {
         let only_reads = request.settings.is_empty() && request.defaults.is_empty();
         let operation = if only_reads { Operation::Describe } else { Operation::AlterConfigs };
         self.groups.check(caller, operation, &request.queue, [])?;
+        if !only_reads {
+            self.check_alteration(caller, &request.queue).await?;
+        }
         self.check_usable(&request.queue).await?;
         if !request.topics.is_empty() {
             return Err(invalid_argument("only a queue has topics"));

@@ -43,6 +43,9 @@ impl QueueApi {
         };
         let is_shown = |jobs: &JobRange| !jobs.topic.is_empty() && caller.sees_topic(&jobs.topic);
         page.ranges.retain(|saved| saved.jobs.as_ref().is_some_and(is_shown));
+        for saved in &mut page.ranges {
+            super::jobs::hide_reason(caller, saved.jobs.as_ref(), &mut saved.reason);
+        }
         Ok(page)
     }
 
@@ -75,11 +78,12 @@ impl QueueApi {
         let named = request.ranges.iter().filter_map(|saved| saved.jobs.as_ref());
         let topics = BTreeSet::from_iter(named.map(|jobs| jobs.topic.clone()));
         self.groups.check(caller, Operation::Read, &request.queue, &topics)?;
+        self.groups.check_change(caller, Operation::Read, &request.queue).await?;
         let needs_admin = |saved: &v1::SavedJobs| {
             saved.hurried || matches!(saved.state(), v1::SavedState::Dead | v1::SavedState::Dying)
         };
         if request.ranges.iter().any(needs_admin) {
-            self.groups.check(caller, Operation::AlterConfigs, &request.queue, [])?;
+            self.groups.check_change(caller, Operation::AlterConfigs, &request.queue).await?;
         }
         if request.ranges.len() > SAVED_RANGES_MAX {
             return Err(invalid_argument(format!("give {SAVED_RANGES_MAX} ranges at most")));

@@ -217,9 +217,6 @@ fn blocked(queue: &str, measured: &MeasuredQueue) -> Option<Warning> {
         "job {job} holds back its partition until its retry in {}",
         units::show_duration(first.left)
     );
-    if let Some(reason) = &first.reason {
-        detail += &format!(" ({})", text::escape(reason));
-    }
     if let others @ 1.. = all.count() {
         detail += &format!(", and {others} more partitions wait likewise");
     }
