@@ -85,19 +85,33 @@ pub fn deliver_at(headers: &[Header]) -> Option<Result<TimestampMs, UnreadableTi
     Some(number.map(TimestampMs).ok_or(UnreadableTime))
 }
 
+/// 2001, in seconds since 1970. No job is older.
+const OLDEST_SECONDS: i64 = 978_307_200;
+
 /// Whether a job's time lies before 2001. It is then most likely in seconds, or a duration. A time
-/// of 0 is a common way to ask for no delay.
+/// of 0 or less is a common way to ask for no delay.
 pub fn looks_like_seconds(time: TimestampMs) -> bool {
-    time.0 != 0 && time.0 < 978_307_200_000
+    (1..1000 * OLDEST_SECONDS).contains(&time.0)
+}
+
+/// Whether such a time may stand for one that is still to come.
+pub fn may_mean_later(time: TimestampMs, now: TimestampMs) -> bool {
+    looks_like_seconds(time) && !(OLDEST_SECONDS..=now.0 / 1000).contains(&time.0)
 }
 
 /// The warning of such a time.
 pub fn warning_of_seconds(time: TimestampMs) -> String {
     format!(
-        "the time {} looks like seconds, or a duration, so the job runs at once; {DELIVER_AT} \
+        "the time {} looks like seconds, or a duration, so the job can't wait for it; {DELIVER_AT} \
          counts milliseconds since 1970",
         time.0
     )
+}
+
+/// The limit on delays for a new queue whose topics keep their records for these times.
+pub fn default_delay_max(retentions: impl Iterator<Item = Duration>) -> Duration {
+    // With 0, the queue would ignore the header.
+    retentions.map(|time| time / 2).fold(DELAY_MAX, Duration::min).max(Duration::from_millis(1))
 }
 
 /// Whether records that are kept for `retention` may be deleted while their jobs wait for

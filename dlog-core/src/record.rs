@@ -122,7 +122,7 @@ impl Record {
         self
     }
 
-    /// This record with the time before which queues with a `delay_max` don't deliver it.
+    /// This record with the time before which queues don't deliver it.
     /// Consumers, and other queues, get it at once.
     #[must_use]
     pub fn with_deliver_at(mut self, time: TimestampMs) -> Record {

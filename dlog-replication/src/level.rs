@@ -18,7 +18,7 @@
 //! | 8 | those of the list below; version 0.7.0 |
 //! | 9 | those of the list below; version 0.8.0 |
 //! | 10 | those of the list below; version 0.9.0 |
-//! | 11 | none yet; version 0.10.0 |
+//! | 11 | those of the list below; version 0.10.0 |
 //!
 //! Level 3 allows:
 //! - several listeners: [`RegisterNode::further_client_addresses`](crate::RegisterNode)
@@ -85,6 +85,9 @@
 //! - the rests of locks that have outlived a coordinator, in the states of coordinators
 //! - transfers of leadership for a node's store or clock, or for the leaders that it reaches
 //! - the spread of each topic's leaders
+//!
+//! Level 11 allows:
+//! - a default limit on the delays of a queue, and jobs that die of a time in seconds
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -194,6 +197,8 @@ pub const LEVEL_OF_MIXED_GROUPS: u32 = 10;
 pub const LEVEL_OF_FITNESS: u32 = 10;
 /// The level from which the planner spreads the leaders of each topic.
 pub const LEVEL_OF_TOPIC_SPREAD: u32 = 10;
+/// The level from which new queues hold back delayed jobs, and no job runs before its time.
+pub const LEVEL_OF_DEFAULT_DELAYS: u32 = 11;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -107,8 +107,10 @@ pub struct QueueDescription {
     pub retry_delay: Duration,
     /// Whether each partition has one job in flight.
     pub is_ordered: bool,
-    /// The longest delay that a producer may set; zero if the queue ignores delays.
+    /// The longest delay that a producer may set; zero if the queue is ordered, or ignores delays.
     pub delay_max: Duration,
+    /// Whether nobody has set that limit. A delayed job of an ordered queue is then dead.
+    pub has_default_limit: bool,
     /// Whether no job is handed out.
     pub is_paused: bool,
     /// The topic that gets copies of dead jobs.
@@ -260,6 +262,7 @@ impl QueueDescription {
             retry_delay: settings.retry_delay,
             is_ordered: settings.is_ordered,
             delay_max: settings.delay_max,
+            has_default_limit: settings.has_default_limit,
             is_paused: settings.is_paused,
             letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),

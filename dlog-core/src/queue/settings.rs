@@ -20,6 +20,9 @@ pub const ORDERED: &str = "share.ordered.delivery.enable";
 /// The longest delay that a producer may set, in milliseconds. With 0, the queue doesn't read
 /// [`DELIVER_AT`](super::DELIVER_AT). Kafka has no such setting.
 pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
+/// The same while [`DELAY_MAX`] isn't set. From level 11, a queue gets it at its creation. Unlike a
+/// limit that somebody chose, it stands in the way of no other change.
+pub const DELAY_MAX_DEFAULT: &str = "share.delivery.delay.max.default.ms";
 /// Whether no job is handed out. Kafka has no such setting, and version 0.8 can't load it.
 pub const PAUSED: &str = "share.delivery.pause.enable";
 /// The topic that gets copies of dead jobs; empty for none.
@@ -48,13 +51,14 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
 /// All settings with their defaults.
-pub const ALL: [(&str, &str); 17] = [
+pub const ALL: [(&str, &str); 18] = [
     (LOCK, "30000"),
     (DELIVERIES, "5"),
     (MAX_LOCKED, "2000"),
     (RETRY_DELAY, "0"),
     (ORDERED, "false"),
     (DELAY_MAX, "0"),
+    (DELAY_MAX_DEFAULT, "0"),
     (PAUSED, "false"),
     (DEAD_LETTER, ""),
     (REMEMBERS, "true"),
@@ -101,8 +105,10 @@ pub struct Settings {
     pub retry_delay: Duration,
     /// See [`ORDERED`].
     pub is_ordered: bool,
-    /// See [`DELAY_MAX`].
+    /// How long the queue holds a job back for its header. An ordered queue never does.
     pub delay_max: Duration,
+    /// Whether [`DELAY_MAX_DEFAULT`] is in effect. Then an ordered queue reads the header too.
+    pub has_default_limit: bool,
     /// See [`PAUSED`].
     pub is_paused: bool,
     /// See [`DEAD_LETTER`].
@@ -196,6 +202,10 @@ impl Settings {
         })?;
         texts.switch(ASSIGNOR_OFFLOAD)?;
         texts.switch(COPIES_RECORD)?;
+        let limit = |name| texts.millis(name, 0..=604_800_000, "the longest delay is 0 to 7d");
+        let default_limit = limit(DELAY_MAX_DEFAULT)?;
+        let has_default_limit = !own.contains_key(DELAY_MAX) && !default_limit.is_zero();
+        let is_ordered = texts.switch(ORDERED)?;
         let settings = Settings {
             lock: texts.millis(LOCK, 1_000..=43_200_000, "a lock lasts 1s to 12h")?,
             deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,
@@ -205,9 +215,14 @@ impl Settings {
                 "1 to 10000 jobs of a partition can be locked",
             )?,
             retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
-            is_ordered: texts.switch(ORDERED)?,
+            is_ordered,
             is_paused: texts.switch(PAUSED)?,
-            delay_max: texts.millis(DELAY_MAX, 0..=604_800_000, "the longest delay is 0 to 7d")?,
+            delay_max: if has_default_limit && !is_ordered {
+                default_limit
+            } else {
+                limit(DELAY_MAX)?
+            },
+            has_default_limit,
             dead_letter: texts.read(
                 DEAD_LETTER,
                 "dead letters need the name of a topic, or none",
@@ -242,6 +257,16 @@ impl Settings {
         }
         // A member would be removed between two heartbeats.
         Ok(Settings { heartbeat: settings.heartbeat.min(settings.session / 3), ..settings })
+    }
+
+    /// Whether the queue reads the jobs' times, to hold them back or to let them die.
+    pub fn reads_times(&self) -> bool {
+        self.has_default_limit || !self.delay_max.is_zero()
+    }
+
+    /// The limit on delays that somebody has set; zero if there is none.
+    pub fn chosen_limit(&self) -> Duration {
+        if self.has_default_limit { Duration::ZERO } else { self.delay_max }
     }
 
     /// The wait after a job's failed delivery of this number. It doubles with each.
@@ -309,6 +334,22 @@ mod tests {
                 && with(DEAD_LETTER, "a b").is_err()
                 && with(ISOLATION, "x").is_err()
         );
+    }
+
+    #[test]
+    fn the_default_limit_gives_way_to_a_choice_and_to_order() {
+        for (name, value, seconds, reads_times) in [
+            (LOCK, "1000", 60, true),
+            (DELAY_MAX, "5000", 5, true),
+            (DELAY_MAX, "0", 0, false),
+            (ORDERED, "true", 0, true),
+        ] {
+            let own = [(DELAY_MAX_DEFAULT, "60000"), (name, value)];
+            let found =
+                Settings::parse(&own.map(|(name, value)| (name.into(), value.into())).into());
+            let found = found.map(|it| (it.delay_max.as_secs(), it.reads_times()));
+            assert_eq!(found, Ok((seconds, reads_times)), "{name}={value}");
+        }
     }
 
     #[test]

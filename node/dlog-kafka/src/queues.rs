@@ -46,7 +46,13 @@ async fn ask(broker: &Broker, request: Request, creates: bool) -> Result<Answer,
     let mut answer =
         broker.queues.ask_for(&broker.caller, request.clone()).await.map_err(refusal)?;
     if creates && answer == Err(GroupError::UnknownGroup) {
-        broker.queues.apply(&broker.caller, change(&queue)).await.map_err(refusal)?;
+        let subscribed = match &request {
+            Request::Beat(beat) => beat.topics.iter().flatten().cloned().collect(),
+            Request::Seek { topics, .. } => topics.iter().cloned().collect(),
+            _ => Vec::new(),
+        };
+        let creation = ConfigureQueueRequest { subscribed, ..change(&queue) };
+        broker.queues.apply(&broker.caller, creation).await.map_err(refusal)?;
         answer = broker.queues.ask_for(&broker.caller, request).await.map_err(refusal)?;
     }
     answer.map_err(|error| (super::groups::number(&error).code(), error.to_string()))

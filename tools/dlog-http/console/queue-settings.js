@@ -6,7 +6,7 @@ import { count, duration, visible } from "./format.js";
 import { button, dialog, field, topicLink, topicLinks } from "./parts.js";
 
 const UNITS = Object.entries({ d: 86400000, h: 3600000, m: 60000, s: 1000, ms: 1 });
-const DEFAULTS = { lock_ms: 30000, deliveries: 5, retry_delay_ms: 1000, delay_max_ms: 0, dead_letter: "", ordered: false };
+const DEFAULTS = { lock_ms: 30000, deliveries: 5, retry_delay_ms: 1000, delay_max_ms: 7 * 86400000, dead_letter: "", ordered: false };
 
 function typed(ms) {
   const [unit, length] = UNITS.find(([, each]) => ms % each === 0);
@@ -87,7 +87,7 @@ export function settingsOf({ queue, topics, settings }) {
     ["Topics", topicLinks(topics)], ["Dead-letter topic", letters || "none"], ["Deliveries", count(settings.deliveries)],
     ["Retry delay", settings.retry_delay_ms ? `${duration(settings.retry_delay_ms)}, doubled each time` : "none"], ["Lock", duration(settings.lock_ms)],
     ["In flight", settings.ordered ? "1 for each partition, in order" : `at most ${count(settings.max_locked)} for each partition`], ["Isolation", settings.isolation],
-    ["Longest delay", settings.delay_max_ms ? duration(settings.delay_max_ms) : "none: delays of producers are ignored"],
+    ["Longest delay", settings.delay_max_ms ? duration(settings.delay_max_ms) : settings.delay_max_is_default ? "none: a delayed job is dead" : "none: delays of producers are ignored"],
     ["Offsets", h("a", { href: `#/groups/${segment(queue)}` }, "Show or reset them")],
   ];
   return h("dl.card.pairs", {}, pairs.map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));

@@ -136,7 +136,8 @@ pub struct ChangeArgs {
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ordered: Option<bool>,
     /// The longest delay that a producer may set with the header dlog.deliver.at, at most 7d; a job
-    /// that asks for more is dead. With 0s the queue ignores the header [default: 0s]
+    /// that asks for more is dead. With 0s the queue ignores the header [default: 7d, or half of
+    /// the topics' retention]
     #[arg(long, value_name = "DURATION", value_parser = units::duration)]
     delay_max: Option<Duration>,
     /// Hand out no jobs; workers can still settle those that they have. --paused=false resumes

@@ -173,7 +173,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let Some(queue) = self.queues.get(name) else { return Ok(()) };
         queue.check_idle()?;
         if keeps_settings {
-            self.presets.set(name, &queue.definition, &mut outcome.changes)?;
+            // Nobody chose the default limit, and the next queue of this name gets its own.
+            let settings =
+                [(dlog_core::queue::settings::DELAY_MAX_DEFAULT.to_owned(), None)].into();
+            let chosen =
+                queue.definition.changed(&queue::Configure { settings, ..Default::default() })?;
+            self.presets.set(name, &chosen, &mut outcome.changes)?;
         } else {
             // A failover in the middle of a step can leave a preset beside its queue.
             self.presets.remove(name, &mut outcome.changes);

@@ -61,11 +61,14 @@ pub struct Settlement {
     /// The message of the dead letters, if the jobs die.
     #[prost(string, tag = "5")]
     pub reason: String,
+    /// Whether compaction has removed the skipped records, so that their jobs count as lost.
+    #[prost(bool, tag = "6")]
+    pub is_compacted: bool,
 }
 
 impl Settlement {
     pub fn new(span: Span, holder: u64, verdict: Verdict) -> Settlement {
-        Settlement { span, holder, verdict: verdict.into(), delay_ms: None, reason: String::new() }
+        Settlement { span, holder, verdict: verdict.into(), ..Settlement::default() }
     }
 }
 
@@ -166,6 +169,16 @@ pub struct Exchanged {
     /// The member's fetch should end after this time, since it keeps the member from its next job.
     #[prost(uint32, optional, tag = "9")]
     pub wait_max_ms: Option<u32>,
+    /// The queue is ordered, so a job that asks for a delay dies. From level 11.
+    #[prost(bool, tag = "10")]
+    pub refuses_delays: bool,
+}
+
+impl Exchanged {
+    /// Whether the leader must read each job's header before it delivers the job.
+    pub fn reads_times(&self) -> bool {
+        self.delay_max_ms > 0 || self.refuses_delays
+    }
 }
 
 /// Who has chosen a dead-letter topic. Neither field is set if authentication was off.

@@ -59,6 +59,7 @@ impl Queue {
             deliveries,
             is_committed,
             delay_max_ms: delay_max.as_millis() as u32,
+            refuses_delays: delay_max.is_zero() && self.definition.settings.reads_times(),
             wait_max_ms: wait_max.map(|wait| wait.as_millis().try_into().unwrap_or(u32::MAX)),
         }
     }

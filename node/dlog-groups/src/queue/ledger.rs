@@ -177,6 +177,10 @@ impl Ledger {
         let delay = settlement.delay_ms.map(Duration::from_millis);
         for (part, deliveries) in Vec::from_iter(held.map(|(part, jobs)| (part, jobs.deliveries))) {
             match settlement.verdict() {
+                Verdict::Skip if settlement.is_compacted => {
+                    self.lose(step, part.clone());
+                    self.finish(step, part);
+                }
                 Verdict::Accept | Verdict::Skip => self.finish(step, part),
                 Verdict::Renew => self.runs.renew(step, part),
                 Verdict::GiveBack => {
@@ -193,6 +197,9 @@ impl Ledger {
             }
         }
         if settlement.verdict() == Verdict::Skip && offsets.contains(&self.marks.next) {
+            if settlement.is_compacted {
+                self.lose(step, self.marks.next..offsets.end);
+            }
             self.marks.next = offsets.end;
         }
     }

@@ -5,7 +5,7 @@
 
 use super::exchange::{Settlement, Span, Verdict};
 use dlog_core::mutants::{self, Mutant};
-use dlog_core::queue::{DELIVER_AT, deliver_at};
+use dlog_core::queue::{DELIVER_AT, deliver_at, may_mean_later};
 use dlog_core::{Header, TimestampMs};
 use std::time::Duration;
 
@@ -18,7 +18,10 @@ const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Examiner {
+    /// It is zero in an ordered queue, where a waiting job would hold back its partition.
     pub delay_max: Duration,
+    /// Whether a job dies of a time that looks like seconds.
+    pub refuses_seconds: bool,
     pub now: TimestampMs,
     /// Whether a majority of the nodes has this time. Otherwise no job with a time is delivered, or
     /// dies of it.
@@ -55,6 +58,17 @@ impl Examiner {
         if !self.is_clock_confirmed && !mutants::is(Mutant::DueByOwnClock) {
             return wait(left.clamp(UNCONFIRMED_WAIT_MIN, UNCONFIRMED_WAIT_MAX));
         }
+        if self.refuses_seconds && may_mean_later(TimestampMs(due_ms), self.now) {
+            return reject(format!(
+                "its header {DELIVER_AT} looks like seconds or a duration, and must be milliseconds \
+                 since 1970"
+            ));
+        }
+        if self.delay_max.is_zero() && left > TOLERANCE {
+            return reject(format!(
+                "its header {DELIVER_AT} asks for a delay, which an ordered queue can't give"
+            ));
+        }
         if left > self.delay_max + TOLERANCE {
             return reject(format!(
                 "its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"
@@ -83,6 +97,7 @@ mod tests {
         };
         let examiner = Examiner {
             delay_max: Duration::from_secs(10),
+            refuses_seconds: false,
             now: TimestampMs(50_000),
             is_clock_confirmed,
             is_hurried: false,
@@ -90,6 +105,32 @@ mod tests {
         let settlement =
             examiner.withhold(Span::default(), 1, &Vec::from_iter(values.iter().map(header)))?;
         Some((settlement.verdict(), settlement.delay_ms))
+    }
+
+    #[test]
+    fn a_time_that_can_not_be_waited_for_is_fatal_until_it_has_passed() {
+        const NOW_S: i64 = 1_800_000_000;
+        for (limit_s, time, reason) in [
+            (10, 0, ""),
+            (10, -1, ""),
+            (10, 600_000, "seconds"),
+            (10, NOW_S + 1, "seconds"),
+            (10, NOW_S, ""),
+            (0, NOW_S * 1000, ""),
+            (0, NOW_S * 1000 + 5_000, "ordered"),
+        ] {
+            let examiner = Examiner {
+                delay_max: Duration::from_secs(limit_s),
+                refuses_seconds: true,
+                now: TimestampMs(NOW_S * 1000),
+                is_clock_confirmed: true,
+                is_hurried: false,
+            };
+            let header = Header { key: DELIVER_AT.into(), value: Some(time.to_string().into()) };
+            let found = examiner.withhold(Span::default(), 1, &[header]);
+            assert_eq!(found.is_some(), !reason.is_empty(), "{time}");
+            assert!(found.is_none_or(|it| it.reason.contains(reason)), "{time}");
+        }
     }
 
     #[test]

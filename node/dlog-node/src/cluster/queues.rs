@@ -48,7 +48,8 @@ fn short_retention_ms(topic: &TopicInfo, settings: &Settings) -> Option<u64> {
         .filter(|ms| outlasts_retention(settings.delay_max, Duration::from_millis(*ms)))
 }
 
-/// Nobody knows how long a limit in bytes keeps a record, so that counts once jobs wait.
+/// Nobody knows how long a limit in bytes keeps a record, so that counts once jobs wait. So does a
+/// limit on delays that nobody has chosen.
 fn short_retention(catalogue: &Catalogue, status: &Status) -> Option<(String, String)> {
     let Definition { topics, settings, .. } = &status.definition;
     if settings.delay_max.is_zero() {
@@ -59,8 +60,10 @@ fn short_retention(catalogue: &Catalogue, status: &Status) -> Option<(String, St
             status.partitions.iter().any(|((id, _), it)| *id == topic.topic && it.delayed > 0);
         let setting = match (short_retention_ms(topic, settings), topic.settings.retention_bytes())
         {
-            (Some(ms), _) => format!("retention.ms={ms}"),
-            (None, Some(bytes)) if has_delayed => format!("retention.bytes={bytes}"),
+            (Some(ms), _) if has_delayed || !settings.has_default_limit => {
+                format!("retention.ms={ms}")
+            }
+            (_, Some(bytes)) if has_delayed => format!("retention.bytes={bytes}"),
             _ => return None,
         };
         Some((topic.name.to_string(), setting))

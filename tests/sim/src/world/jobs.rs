@@ -120,6 +120,8 @@ impl World {
         let delay_max = Duration::from_millis(answer.delay_max_ms.into());
         Examiner {
             delay_max,
+            // Simulated time begins in 1970.
+            refuses_seconds: false,
             now: TimestampMs(now_ms as i64),
             is_clock_confirmed: !is_wrong,
             is_hurried: false,

@@ -57,9 +57,12 @@ struct SettingsJson<'a> {
     /// Whether each partition has one job in flight, in the order of offsets
     #[schema(required = false)]
     ordered: bool,
-    /// The longest delay that a producer may set; 0 if the queue ignores delays
+    /// The longest delay that a producer may set; 0 if the queue is ordered, or ignores delays
     #[schema(required = false)]
     delay_max_ms: u64,
+    /// Whether nobody has set that limit; a delayed job of an ordered queue is then dead
+    #[schema(required = false)]
+    delay_max_is_default: bool,
     /// Whether no job is handed out
     #[schema(required = false)]
     paused: bool,
@@ -277,6 +280,7 @@ impl<'a> QueueJson<'a> {
             remember_dead: queue.remembers_dead,
             ordered: queue.is_ordered,
             delay_max_ms: queue.delay_max.as_millis() as u64,
+            delay_max_is_default: queue.has_default_limit,
             paused: queue.is_paused,
         };
         QueueJson {
@@ -332,12 +336,12 @@ fn isolation(queue: &QueueDescription) -> &'static str {
     if queue.isolation == Isolation::Committed { "committed" } else { "uncommitted" }
 }
 
-/// The settings that are shown only if they are on.
+/// What the queue does with the times of its jobs.
 fn scheduling(queue: &QueueDescription) -> String {
     if queue.is_ordered {
         ", ordered".to_owned()
     } else if queue.delay_max.is_zero() {
-        String::new()
+        ", ignores delays".to_owned()
     } else {
         format!(", delay max {}", exactly(queue.delay_max))
     }

@@ -316,7 +316,7 @@ pub fn write_records(mut call: Operation) -> Operation {
         number("timestamp", -1, None, "Milliseconds since 1970, if the body has only values"),
         text(
             "delay",
-            "Queues with delay_max_ms deliver the records only after this time, like 10m; at most \
+            "Queues deliver the records only after this time, like 10m; at most \
              7d",
         ),
         text("deliver_at", "The same with a point in time: RFC 3339, or milliseconds since 1970"),

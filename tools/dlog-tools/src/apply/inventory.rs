@@ -110,6 +110,13 @@ impl Queue {
         for (name, value) in settings::ALL.into_iter().chain(settings::SAFE) {
             new.insert(name.to_owned(), value.to_owned());
         }
+        // A new queue gets a limit of its own, so even 0 differs if somebody has set it.
+        if others.contains_key(settings::DELAY_MAX) {
+            new.remove(settings::DELAY_MAX);
+        }
+        others.remove(settings::DELAY_MAX_DEFAULT);
+        // A pause is a state, which no file declares.
+        others.remove(settings::PAUSED);
         let present: QueueSettings = super::queues::settings_of(&description);
         let stored = present.texts()?;
         let mut keys = Vec::new();

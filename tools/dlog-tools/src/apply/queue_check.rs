@@ -66,7 +66,7 @@ pub async fn check(
     for name in topics.iter().filter(|name| differs || changing.has(name)) {
         let name: TopicName = name.parse()?;
         ensure!(!name.is_reserved(), "{name} holds no jobs");
-        if changing.has(name.as_str()) && after.delay_max.is_zero() {
+        if changing.has(name.as_str()) && after.chosen_limit().is_zero() {
             continue;
         }
         let config = match changing.config_after(admin, &name).await {
@@ -78,7 +78,7 @@ pub async fn check(
             }
             config => config?,
         };
-        facts(&name, &config).check_retention(after.delay_max).map_err(|why| anyhow!(why))?;
+        facts(&name, &config).check_retention(after.chosen_limit()).map_err(|why| anyhow!(why))?;
     }
     if let Some(name) = &after.dead_letter
         && declared.contains_key(settings::DEAD_LETTER)
@@ -99,7 +99,7 @@ pub async fn check(
         settings.remove(settings::REMEMBERS);
     }
     let mut added = Vec::from_iter(named.difference(&present).cloned());
-    if !after.delay_max.is_zero() && topics.iter().any(|name| changing.has(name)) {
+    if !after.chosen_limit().is_zero() && topics.iter().any(|name| changing.has(name)) {
         // With the present retention, the cluster would refuse the limit.
         settings.remove(settings::DELAY_MAX);
         added.clear();

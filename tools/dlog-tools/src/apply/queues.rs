@@ -135,7 +135,7 @@ pub fn settings_of(queue: &QueueDescription) -> QueueSettings {
     settings.remembers_dead = Some(queue.remembers_dead);
     settings.isolation = Some(queue.isolation);
     settings.ordered = Some(queue.is_ordered);
-    settings.delay_max = Some(queue.delay_max);
+    settings.delay_max = (!queue.has_default_limit).then_some(queue.delay_max);
     settings
 }
 

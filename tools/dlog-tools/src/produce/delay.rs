@@ -12,8 +12,8 @@ const WAIT: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args, Debug)]
 pub struct DelayArgs {
-    /// Queues with --delay-max deliver each record only this long after it was read, at most 7d;
-    /// other readers get it at once
+    /// Queues deliver each record only this long after it was read, at most 7d; other readers get
+    /// it at once
     #[arg(long, value_name = "DURATION", value_parser = Schedule::after)]
     delay: Option<Schedule>,
     /// The same with a point in time, like 2030-01-01T09:00:00Z, or milliseconds since 1970
@@ -42,11 +42,16 @@ async fn warn_of_queues(
 ) -> Result<(), dlog_client::Error> {
     for group in admin.list_groups_of(topic).await?.into_iter().filter(|group| group.kind == KIND) {
         let mut own = admin.queue_definition(&group.group).await?.settings;
-        own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
-        let Ok(Settings { delay_max, is_ordered, .. }) = Settings::parse(&own) else { continue };
+        own.retain(|name, _| settings::is_known(name));
+        let Ok(settings) = Settings::parse(&own) else { continue };
+        let Settings { delay_max, is_ordered, .. } = settings;
         let name = escape(&group.group);
         let alter = command("dlog queue alter", &[&group.group], "--delay-max DURATION");
-        if is_ordered {
+        if is_ordered && settings.reads_times() {
+            if !delay.is_zero() {
+                out::note(format!("warning: queue {name} is ordered, so these jobs may die"));
+            }
+        } else if is_ordered {
             out::note(format!("warning: queue {name} is ordered, and ignores the delay"));
         } else if delay_max.is_zero() {
             out::note(format!("warning: queue {name} ignores the delay; `{alter}` changes that"));

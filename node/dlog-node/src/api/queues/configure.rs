@@ -21,7 +21,8 @@ use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
 use dlog_replication::level::{
-    LEVEL_OF_KAFKA_4_4, LEVEL_OF_LARGE_QUEUES, LEVEL_OF_LETTERS, LEVEL_OF_SCHEDULING,
+    LEVEL_OF_DEFAULT_DELAYS, LEVEL_OF_KAFKA_4_4, LEVEL_OF_LARGE_QUEUES, LEVEL_OF_LETTERS,
+    LEVEL_OF_SCHEDULING,
 };
 use prost::Message as _;
 use std::collections::BTreeSet;
@@ -192,6 +193,11 @@ impl QueueApi {
                 change.settings.entry(name.to_owned()).or_insert_with(|| Some(value.to_owned()));
             }
         }
+        if !exists && !request.copied && catalogue.level() >= LEVEL_OF_DEFAULT_DELAYS {
+            let topics = request.topics.iter().chain(&request.subscribed);
+            let limit = default_limit(&catalogue, topics).as_millis().to_string();
+            change.settings.entry(settings::DELAY_MAX_DEFAULT.to_owned()).or_insert(Some(limit));
+        }
         let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
         if catalogue.level() >= LEVEL_OF_LETTERS
             && exists
@@ -209,13 +215,13 @@ impl QueueApi {
         if !request.copied
             && (!request.kafka_defaults || request.settings.contains_key(settings::DELAY_MAX))
         {
-            let is_raised = settings.delay_max > known.settings.delay_max;
+            let is_raised = settings.chosen_limit() > known.settings.chosen_limit();
             let all = change
                 .topics
                 .union(&known.topics)
                 .filter(|name| is_raised || !known.topics.contains(*name));
             all.filter_map(|name| catalogue.topic_by_name(name))
-                .try_for_each(|it| topic_facts(it).check_retention(settings.delay_max))
+                .try_for_each(|it| topic_facts(it).check_retention(settings.chosen_limit()))
                 .map_err(invalid_argument)?;
         }
         let added = change.topics.difference(&known.topics).map(|name| id_of(&catalogue, name));
@@ -366,12 +372,34 @@ impl QueueApi {
         {
             leave_out(request, settings::PAUSED);
         }
+        if names(request, settings::DELAY_MAX_DEFAULT)
+            && !self.groups.metadata().has_level(LEVEL_OF_DEFAULT_DELAYS).await?
+        {
+            spell_out_default_limit(request);
+        }
         if self.context().catalogue().level() < LEVEL_OF_KAFKA_4_4 {
             leave_out(request, settings::COPIES_RECORD);
         }
         request.by_admin = caller.fingerprint().is_some();
         request.user = caller.name().to_owned();
         Ok(())
+    }
+}
+
+fn default_limit<'a>(catalogue: &Catalogue, topics: impl Iterator<Item = &'a String>) -> Duration {
+    let limits = topics.filter_map(|name| catalogue.topic_by_name(name)?.settings.age_limit());
+    dlog_core::queue::default_delay_max(limits.map(Duration::from_millis))
+}
+
+/// Version 0.9 can't load a default limit. A copy's jobs must not run early, so it gets that limit
+/// as a chosen one.
+fn spell_out_default_limit(request: &mut ConfigureQueueRequest) {
+    let copied = settings::Settings::parse(&request.settings).map(|it| it.delay_max);
+    leave_out(request, settings::DELAY_MAX_DEFAULT);
+    if let Ok(limit) = copied
+        && !limit.is_zero()
+    {
+        request.settings.insert(settings::DELAY_MAX.to_owned(), limit.as_millis().to_string());
     }
 }
 

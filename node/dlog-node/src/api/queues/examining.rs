@@ -3,10 +3,14 @@
 use bytes::Bytes;
 use dlog_core::batch::decode_records;
 use dlog_core::batch_runs::SplitBatch;
-use dlog_core::queue::{deliver_at, looks_like_seconds};
+use dlog_core::queue::{DELIVER_AT, deliver_at, looks_like_seconds};
 use dlog_core::{Offset, TimestampMs};
 use dlog_groups::queue::exchange::{Settlement, Span, Verdict};
 use dlog_groups::queue::schedule::Examiner;
+use memchr::memmem::Finder;
+use std::sync::LazyLock;
+
+static HEADER: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new(DELIVER_AT));
 
 /// What becomes of some locked offsets.
 #[derive(Debug)]
@@ -44,6 +48,10 @@ pub(super) fn examine(
     batch: Bytes,
     wanted: u64,
 ) -> Examined {
+    // Few jobs have the header, and a search of the bytes is much faster than decoding them.
+    if span.end - span.first <= wanted && HEADER.find(&batch).is_none() {
+        return Examined { parts: vec![Part::Due(span, batch)], in_seconds: None };
+    }
     try_examine(examiner, holder, span, batch, wanted).unwrap_or_else(|| Examined {
         parts: vec![Part::undecodable(span, holder)],
         in_seconds: None,
@@ -127,6 +135,7 @@ mod tests {
         }
         let examiner = Examiner {
             delay_max: Duration::from_secs(1),
+            refuses_seconds: false,
             now: TimestampMs(10),
             is_clock_confirmed: true,
             is_hurried: false,

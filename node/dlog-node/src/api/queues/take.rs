@@ -15,6 +15,7 @@ use dlog_groups::queue::schedule::Examiner;
 
 use dlog_memory::Reservation;
 use dlog_protocol::Isolation;
+use dlog_replication::level::LEVEL_OF_DEFAULT_DELAYS;
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -189,11 +190,8 @@ impl QueueApi {
         let mut taken = self.round(take, settlements, count).await?;
         while taken.jobs.is_empty() && !taken.answer.locks.is_empty() {
             // Otherwise each job that isn't due would cost two synced steps.
-            let more = if taken.answer.delay_max_ms > 0 {
-                count.saturating_mul(2).min(JOBS_MAX)
-            } else {
-                0
-            };
+            let more =
+                if taken.answer.reads_times() { count.saturating_mul(2).min(JOBS_MAX) } else { 0 };
             count = take.count.max(more);
             let text = "it takes long to pass offsets that have no jobs that are due; try again";
             let later = if Instant::now() < deadline {
@@ -243,7 +241,7 @@ impl QueueApi {
 
         // If the queue has just stopped delaying jobs, nothing would cut the locks to the wanted
         // count.
-        let mut has_room = count == take.count || answer.delay_max_ms > 0;
+        let mut has_room = count == take.count || answer.reads_times();
         let mut taken = Taken {
             answer,
             jobs: Vec::new(),
@@ -316,7 +314,7 @@ impl QueueApi {
             let wanted = Wanted {
                 offsets,
                 bytes_max,
-                is_plain: !take.is_kafka || taken.answer.delay_max_ms > 0,
+                is_plain: !take.is_kafka || taken.answer.reads_times(),
             };
             for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {
                 let span = Span::new(source.partition, piece.offsets.start.0..piece.offsets.end.0);
@@ -328,7 +326,10 @@ impl QueueApi {
                         Jobs { lock: Lock { span, ..*lock }, batch },
                     ),
                     Content::Nothing => {
-                        vec![Part::Withheld(Settlement::new(span, take.holder, Verdict::Skip))]
+                        let compacted = source.replica.reader().map(|it| it.compaction().to());
+                        let is_compacted = Some(piece.offsets.start) < compacted;
+                        let skip = Settlement::new(span, take.holder, Verdict::Skip);
+                        vec![Part::Withheld(Settlement { is_compacted, ..skip })]
                     }
                     // The next offer has the new log start, and so they are counted as lost.
                     Content::Deleted => return Ok(true),
@@ -360,7 +361,7 @@ impl QueueApi {
                 }
             }
             // Jobs that aren't due fill no answer, so only the time bounds their reads.
-            if taken.answer.delay_max_ms > 0 && Instant::now() >= deadline {
+            if taken.answer.reads_times() && Instant::now() >= deadline {
                 break;
             }
         }
@@ -370,7 +371,7 @@ impl QueueApi {
     /// The parts of a batch, as far as the take wants more jobs.
     fn parts_of(&self, take: &Take, source: &Source, taken: &Taken, jobs: Jobs) -> Vec<Part> {
         let Jobs { lock: Lock { span, is_hurried, .. }, batch } = jobs;
-        if taken.answer.delay_max_ms == 0 {
+        if !taken.answer.reads_times() {
             return vec![Part::Due(span, batch)];
         }
         let examiner = Examiner { is_hurried, ..self.examiner(taken.answer.delay_max_ms) };
@@ -388,6 +389,7 @@ impl QueueApi {
         let confirmed = clocks.confirmed_clock();
         Examiner {
             delay_max: Duration::from_millis(delay_max_ms.into()),
+            refuses_seconds: self.context().catalogue().level() >= LEVEL_OF_DEFAULT_DELAYS,
             now: confirmed.map_or_else(|| clocks.best_guess(), dlog_core::AgreedTime::time),
             is_clock_confirmed: confirmed.is_some(),
             is_hurried: false,

@@ -157,7 +157,7 @@ impl<'a> QueuePlan<'a> {
         };
         let (harm, flag) = if !self.topics().any(|plan| self.gains(plan)) {
             return Ok(());
-        } else if own.delay_max.is_zero() && !saved.delay_max.is_zero() {
+        } else if !own.reads_times() && !saved.delay_max.is_zero() {
             ("before their time", format!("--delay-max {}ms", saved.delay_max.as_millis()))
         } else if saved.is_ordered && !own.is_ordered {
             ("out of order", "--ordered".to_owned())
