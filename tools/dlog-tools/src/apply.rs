@@ -232,7 +232,7 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
     }
     if !risky.is_empty() && !args.yes {
         return Err(ExitError::usage(format!(
-            "nothing was changed: deleting records, cutting delays short or adding partitions \
+            "nothing was changed: a change that can delete, hide or reorder records or jobs \
              needs --yes, for {risky}\n\
              next: `{dry_run}` shows the difference"
         )));

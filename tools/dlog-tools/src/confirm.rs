@@ -23,6 +23,28 @@ pub fn check_terminal(command: &str, line: &str) -> anyhow::Result<()> {
     )))
 }
 
+/// Gets the consent to a change whose harm was just printed: `--yes`, or an answer at a terminal.
+///
+/// # Errors
+/// If there is none.
+pub async fn consent(has_yes: bool, question: &str) -> anyhow::Result<()> {
+    if has_yes {
+        Ok(())
+    } else if has_terminal() {
+        agreed(question).await
+    } else {
+        Err(ExitError::usage(format!(
+            "nothing was changed: this needs a confirmation: {question}\n\
+             next: to confirm without a terminal, add --yes"
+        )))
+    }
+}
+
+/// Prints the warnings of a change. Returns whether there are any, so that it needs [`consent`].
+pub fn warn(warnings: impl IntoIterator<Item = String>) -> bool {
+    warnings.into_iter().map(dlog_format::out::note).count() > 0
+}
+
 /// Waits for the user to type the name.
 ///
 /// # Errors

@@ -9,7 +9,7 @@ mod listing;
 mod work;
 
 use super::each::{self, each};
-use super::{group, queue_losses};
+use super::{confirm, group, queue_losses};
 use anyhow::Context;
 use dlog_client::queue::{QueueDescription, QueueSettings, Verdict};
 use dlog_client::{Admin, Error, Isolation, v1};
@@ -155,6 +155,8 @@ pub struct ChangeArgs {
     #[arg(long, value_name = "committed|uncommitted", value_parser = isolation)]
     isolation: Option<Isolation>,
     #[command(flatten)]
+    confirm: Confirm,
+    #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
     output: Output,
@@ -258,6 +260,26 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         let started = std::collections::BTreeSet::from_iter(
             started.filter(|topic| topics.contains(&topic.as_str())),
         );
+        let needs_before =
+            args.dead_letter.is_some() || args.delay_max.is_some() || args.ordered == Some(true);
+        let before = if needs_before && mode == v1::QueueMode::Alter {
+            Some(
+                admin
+                    .describe_queue(queue)
+                    .await
+                    .with_context(|| format!("can't alter queue {shown}"))?,
+            )
+        } else {
+            None
+        };
+        let mut risks = replaced_jobs(&admin, queue, &topics).await;
+        risks.extend(
+            before.iter().filter_map(|it| queue_losses::warning_of_lower_limit(it, &settings)),
+        );
+        if confirm::warn(risks) {
+            confirm::consent(args.confirm.yes, &format!("Let queue {shown} lose such jobs?"))
+                .await?;
+        }
         if mode == v1::QueueMode::Create {
             admin
                 .create_queue(queue, &topics, &settings)
@@ -265,16 +287,11 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .with_context(|| format!("can't create queue {shown}"))?;
             out::note(format!("created queue {shown}"));
         } else {
-            let needs_before = args.dead_letter.is_some() || args.delay_max.is_some();
-            let before = if needs_before { admin.describe_queue(queue).await.ok() } else { None };
             admin
                 .alter_queue(queue, &topics, &settings)
                 .await
                 .with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
-            if let Some((before, delay_max)) = before.as_ref().zip(args.delay_max) {
-                queue_losses::warn_of_lower_limit(before, delay_max);
-            }
             let before =
                 before.filter(|it| it.dead_waiting.is_none() && args.dead_letter.is_some());
             if let Some(old) = before
@@ -300,7 +317,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                  record is a job",
             );
         }
-        warn_of_topics(&admin, queue, &topics, args.dead_letter.as_deref()).await;
+        note_retention(&admin, args.dead_letter.as_deref().unwrap_or_default()).await;
         if args.delay_max.is_some() || !topics.is_empty() {
             queue_losses::warn_of_delays(&admin, queue).await;
         }
@@ -325,23 +342,19 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
     })
 }
 
-/// Warns of the settings by which a queue's topics lose its jobs or dead letters.
-pub(super) async fn warn_of_topics(
-    admin: &Admin,
-    queue: &str,
-    topics: &[&str],
-    dead_letter: Option<&str>,
-) {
+/// The warnings for those of a queue's new topics that are compacted.
+async fn replaced_jobs(admin: &Admin, queue: &str, topics: &[&str]) -> Vec<String> {
+    let mut warnings = Vec::new();
     for topic in topics {
         if admin.describe_topic(topic).await.is_ok_and(|it| dlog_jobs::compacts(&it.config)) {
-            out::note(queue_losses::warning_of_replaced_jobs(queue, topic));
+            warnings.push(queue_losses::warning_of_replaced_jobs(queue, topic));
         }
     }
-    note_retention(admin, dead_letter.unwrap_or_default()).await;
+    warnings
 }
 
 /// A dead-letter topic may have inherited a retention that nobody has chosen for it.
-async fn note_retention(admin: &Admin, topic: &str) {
+pub(super) async fn note_retention(admin: &Admin, topic: &str) {
     let Ok(described) = admin.describe_topic(topic).await else { return };
     for name in ["retention.ms", "retention.bytes"] {
         if let Some(limit) = described

@@ -1,7 +1,7 @@
 //! Says which jobs of queues a command takes away, since no count of a queue shows them afterwards.
 
 use super::backup::create::sees_all;
-use dlog_client::queue::{JobCounts, QueueDescription};
+use dlog_client::queue::{JobCounts, QueueDescription, QueueSettings};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::queue::{Settings, outlasts_retention};
@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// The queues only decide on a warning, so a cluster that is slow to tell isn't awaited.
 const WAIT: Duration = Duration::from_secs(5);
+/// A description has read the headers of a backlog of up to so many jobs.
+const BACKLOG_READ: u64 = 10_000;
 
 /// All queues of a cluster, as far as it has told them.
 pub struct Queues(Vec<Result<Known, Unknown>>);
@@ -190,7 +192,8 @@ impl Queues {
             !excepted.contains(&queue.queue.as_str()) && queue.topics.iter().any(|own| own == topic)
         };
         let queues = self.0.iter().flatten().map(|known| &known.queue).filter(is_meant);
-        queues.filter_map(|it| warning_of_delays(&it.queue, it.delay_max, topic, config)).collect()
+        let in_use = queues.filter(|it| !it.has_default_limit || it.jobs.delayed > 0);
+        in_use.filter_map(|it| warning_of_delays(&it.queue, it.delay_max, topic, config)).collect()
     }
 
     /// The warnings for a topic that gets more partitions.
@@ -277,7 +280,8 @@ impl Queues {
 /// Warns of the topics of a queue whose retention may delete its delayed jobs.
 pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     let Ok(definition) = admin.queue_definition(queue).await else { return };
-    let Ok(Settings { delay_max, .. }) = Settings::parse(&definition.settings) else { return };
+    let Ok(settings) = Settings::parse(&definition.settings) else { return };
+    let delay_max = settings.chosen_limit();
     if delay_max.is_zero() {
         return;
     }
@@ -289,22 +293,25 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
     }
 }
 
-/// Warns if a queue's new limit may cut short the delays of jobs that it has already. Returns
-/// whether it may.
-pub fn warn_of_lower_limit(queue: &QueueDescription, delay_max: Duration) -> bool {
-    if delay_max >= queue.delay_max || (queue.jobs.delayed == 0 && queue.jobs.ready == Some(0)) {
-        return false;
+/// The warning if a queue's new settings may cut short the delays of jobs that it has already.
+pub fn warning_of_lower_limit(queue: &QueueDescription, new: &QueueSettings) -> Option<String> {
+    let becomes_ordered = new.ordered == Some(true) && queue.has_default_limit;
+    let delay_max = new.delay_max.or(becomes_ordered.then_some(Duration::ZERO))?;
+    // A description doesn't read the headers of a long backlog.
+    let may_have_delayed =
+        queue.jobs.delayed > 0 || queue.jobs.ready.is_none_or(|it| it > BACKLOG_READ);
+    if delay_max >= queue.delay_max || !may_have_delayed {
+        return None;
     }
-    let fate = if delay_max.is_zero() {
+    let fate = if new.delay_max == Some(Duration::ZERO) {
         "may come before their time"
     } else {
         "may die if they ask for more"
     };
     let name = escape(&queue.queue);
-    dlog_format::out::note(format!(
+    Some(format!(
         "warning: with the lower limit, the delayed jobs that queue {name} has already {fate}"
-    ));
-    true
+    ))
 }
 
 /// Whether a change of these settings can shorten the life of records.
@@ -446,8 +453,7 @@ pub fn unfinished(
 
 pub fn warning_of_replaced_jobs(queue: &str, topic: &str) -> String {
     format!(
-        "warning: compaction of {topic} removes a job of queue {} once its key has a newer record, \
-         and the queue doesn't count that as lost",
+        "warning: compaction of {topic} removes a job of queue {} once its key has a newer record",
         escape(queue)
     )
 }

@@ -215,15 +215,9 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
     runtime::run_change(CHECK_COMMAND, args.apply(change))
 }
 
-/// Asks only on a terminal: no records are lost, and a script that locks someone out must not fail.
 async fn delete(args: DeleteArgs) -> anyhow::Result<Exit> {
-    if !args.confirm.yes && !args.change.dry_run && super::confirm::has_terminal() {
-        super::confirm::agreed(&format!(
-            "Delete {}, and revoke all their tokens?",
-            args.users.join(", ")
-        ))
-        .await?;
-    }
+    let question = format!("Delete {}, and revoke all their tokens?", args.users.join(", "));
+    super::confirm::consent(args.confirm.yes || args.change.dry_run, &question).await?;
     args.change
         .apply(ChangeAccessRequest { delete_users: args.users, ..ChangeAccessRequest::default() })
         .await

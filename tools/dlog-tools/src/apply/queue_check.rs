@@ -22,7 +22,7 @@ impl Changing<'_> {
         self.0.iter().any(|topic| topic.name.as_str() == name)
     }
 
-    async fn config_after(self, admin: &Admin, name: &TopicName) -> Result<Config, Error> {
+    pub async fn config_after(self, admin: &Admin, name: &TopicName) -> Result<Config, Error> {
         match self.0.iter().find(|topic| topic.name == *name) {
             Some(topic) => topic.config_after(admin).await,
             None => Ok(admin.describe_topic(name.as_str()).await?.config),

@@ -3,7 +3,7 @@
 use super::difference::{Difference, setting};
 use super::file::Entry;
 use super::queue_check::{self, Changing};
-use crate::{queue, queue_losses};
+use crate::{confirm, queue, queue_losses};
 use anyhow::Context;
 use dlog_client::queue::{QueueDescription, QueueSettings};
 use dlog_client::{Client, Error, ErrorCode, Isolation};
@@ -117,10 +117,15 @@ impl Queue {
         let exists = found.is_some();
         let checked = queue_check::check(client, self, exists, !details.is_empty(), changing);
         checked.await.with_context(cannot)?;
-        let needs_yes = match (&found, self.settings.delay_max) {
-            (Some(found), Some(delay_max)) => queue_losses::warn_of_lower_limit(found, delay_max),
-            _ => false,
-        };
+        let lowered =
+            found.and_then(|it| queue_losses::warning_of_lower_limit(&it, &self.settings));
+        let mut needs_yes = confirm::warn(lowered);
+        for topic in &added {
+            if dlog_jobs::compacts(&changing.config_after(&admin, &topic.parse()?).await?) {
+                needs_yes |=
+                    confirm::warn([queue_losses::warning_of_replaced_jobs(&self.name, topic)]);
+            }
+        }
         Ok(Difference { object, details, needs_yes, change: Change { queue: self, exists, added } })
     }
 }
@@ -179,7 +184,7 @@ impl Change<'_> {
         } else {
             admin.create_queue(name, &self.added, &settings).await?;
         }
-        queue::warn_of_topics(&admin, name, &self.added, settings.dead_letter.as_deref()).await;
+        queue::note_retention(&admin, settings.dead_letter.as_deref().unwrap_or_default()).await;
         queue_losses::warn_of_delays(&admin, name).await;
         Ok(())
     }

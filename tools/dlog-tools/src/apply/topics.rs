@@ -3,9 +3,8 @@
 
 use super::difference::{Difference, setting};
 use super::file::{Entry, number};
-use crate::queue_losses::Queues;
 use crate::topic::replicas::risk;
-use crate::topic::{alter, tables};
+use crate::topic::{alter, risks, tables};
 use anyhow::Context;
 use dlog_client::v1::{TopicDescription, TopicSummary};
 use dlog_client::{Admin, Client, Error, ErrorCode, NewTopic, TopicId};
@@ -13,7 +12,6 @@ use dlog_core::error::ErrorReason;
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use dlog_core::table::PARTITIONER;
 use dlog_core::{TopicName, inherited};
-use dlog_format::deletion::DeletionJson;
 use dlog_format::{out, units};
 use std::collections::BTreeMap;
 
@@ -226,19 +224,14 @@ impl Topic {
         let has_settings = !settings.is_empty();
         details.extend(settings);
         let deletes = has_settings
-            && warn_of_losses(client, found, &changed(&before, &after), &after, delaying).await;
+            && risks::of_settings(client, found, &changed(&before, &after), &after, delaying).await;
 
         let present = found.partitions.len() as u32;
         let partitions = self.partitions.filter(|count| *count != present);
         if let Some(count) = partitions {
             admin.add_partitions(name, count, true).await?;
             details.push(setting("partitions", &count.to_string(), Some(&present.to_string())));
-            out::note(format!(
-                "warning: with more partitions in topic {name}, a key's new records may go to \
-                 another one"
-            ));
-            let queues = Queues::find(client).await;
-            queues.warnings_of_added_partitions(name).into_iter().for_each(out::note);
+            risks::of_added_partitions(client, found).await;
         }
         let change = Change::Alter { topic: self, id, has_settings, replicas, partitions };
         Ok(self.difference(details, deletes || partitions.is_some(), change))
@@ -279,32 +272,6 @@ fn without_inheritance(mut config: Config) -> Config {
 fn changed(before: &Config, after: &Config) -> Config {
     let keys = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key));
     keys.map(|key| (key.clone(), after.get(key).cloned().unwrap_or_default())).collect()
-}
-
-/// Prints the warnings of `dlog topic alter`. Returns whether the change may delete records.
-async fn warn_of_losses(
-    client: &Client,
-    found: &TopicDescription,
-    changed: &Config,
-    after: &Config,
-    delaying: &[&str],
-) -> bool {
-    let name = &found.name;
-    tables::warn_of_conversion(client, found, changed).await;
-    tables::warn_of_retention(name, changed, after);
-    let deletion = DeletionJson::of(&client.admin(), name, changed).await;
-    if deletion.is_none() && !crate::queue_losses::changes_retention(changed) {
-        return false;
-    }
-    let queues = Queues::find(client).await;
-    if dlog_jobs::compacts(changed) {
-        queues.warnings_of_compaction(name).into_iter().for_each(out::note);
-    }
-    queues.warnings_of_delays(name, after, delaying).into_iter().for_each(out::note);
-    let Some(deletion) = deletion else { return false };
-    out::note(deletion.warning(name));
-    queues.warnings_of_retention(name).into_iter().for_each(out::note);
-    true
 }
 
 impl<'a> Change<'a> {

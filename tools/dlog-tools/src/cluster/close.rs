@@ -53,15 +53,11 @@ fn logins(all: &DescribeAccessResponse) -> impl PartialEq + use<> {
     (all.users.clone(), all.grants.clone(), all.passwords.clone(), tokens)
 }
 
-/// Turns authentication off. Asks only on a terminal, because this is how to recover from an
-/// outage.
+/// Turns authentication off.
 pub async fn open(args: CloseArgs) -> anyhow::Result<Exit> {
-    if !args.confirm.yes && !args.change.dry_run && confirm::has_terminal() {
-        confirm::agreed(
-            "Turn authentication off, and give full access to anyone who can reach the cluster?",
-        )
-        .await?;
-    }
+    let question =
+        "Turn authentication off, and give full access to anyone who can reach the cluster?";
+    confirm::consent(args.confirm.yes || args.change.dry_run, question).await?;
     args.change
         .apply(ChangeAccessRequest { closed: Some(false), ..ChangeAccessRequest::default() })
         .await

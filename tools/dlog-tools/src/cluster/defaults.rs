@@ -1,14 +1,17 @@
 //! `dlog cluster defaults`.
 
+use crate::confirm;
 use crate::topic::{setting, settings};
 use anyhow::Context;
 use dlog_core::text::escape;
-use dlog_format::cli::args::{ClientArgs, Output};
+use dlog_format::cli::args::{ClientArgs, Confirm, Output};
 use dlog_format::exit::Exit;
 use dlog_format::out;
 use serde_json::json;
+use std::collections::BTreeMap;
 
-const EXPIRATIONS: [&str; 2] = ["offsets.retention.minutes", "producer.id.expiration.ms"];
+const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
+const EXPIRATIONS: [&str; 2] = [OFFSETS_RETENTION, "producer.id.expiration.ms"];
 const REPLICATION: [&str; 2] = ["leader.racks", "replication.throttled.rate"];
 /// A shorter retention is most likely a number that has lost its unit.
 const SHORT_RETENTION_MS: u64 = 1000;
@@ -24,6 +27,8 @@ pub struct DefaultsArgs {
     /// Show the defaults after the change, without changing anything
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirm: Confirm,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -41,10 +46,13 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
         let replication =
             Vec::from_iter(REPLICATION.into_iter().filter(|key| config.contains_key(*key)));
         let is_for_topics = config.len() > expirations.len() + replication.len();
-        let changed = admin
-            .alter_topic_defaults(config, args.dry_run)
-            .await
-            .context("can't change the defaults")?;
+        let cannot = "can't change the defaults";
+        let before = admin.topic_defaults().await.context(cannot)?.config;
+        let after = admin.alter_topic_defaults(config.clone(), true).await.context(cannot)?.config;
+        if confirm::warn(risks(&before, &after)) {
+            confirm::consent(args.confirm.yes || args.dry_run, "Change the defaults?").await?;
+        }
+        let changed = admin.alter_topic_defaults(config, args.dry_run).await.context(cannot)?;
         if args.dry_run {
             out::note(
                 "nothing was changed; without --dry-run, new topics would get these defaults",
@@ -54,12 +62,6 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
                 "changed the defaults of new topics; existing ones keep their settings (`dlog \
                  topic alter`)",
             );
-        }
-        let retention = changed.config.get("retention.ms").and_then(|ms| ms.parse::<u64>().ok());
-        if let Some(ms) = retention.filter(|ms| is_for_topics && *ms < SHORT_RETENTION_MS) {
-            out::note(format!(
-                "warning: retention.ms={ms} is less than a second; seven days are retention.ms=7d"
-            ));
         }
         for key in expirations {
             out::note(format!(
@@ -86,4 +88,19 @@ pub async fn run(args: DefaultsArgs) -> anyhow::Result<Exit> {
         }
     }
     Ok(Exit::Done)
+}
+
+/// The warnings for the changes that delete something.
+fn risks(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
+    let lowered = |key: &str| {
+        let limit = |all: &BTreeMap<String, String>| all.get(key)?.parse::<u64>().ok();
+        limit(after).filter(|new| limit(before).is_none_or(|old| *new < old))
+    };
+    let of_records = lowered("retention.ms").filter(|ms| *ms < SHORT_RETENTION_MS).map(|ms| {
+        format!("warning: retention.ms={ms} is less than a second; seven days are retention.ms=7d")
+    });
+    let of_offsets = lowered(OFFSETS_RETENTION).map(|minutes| {
+        format!("warning: the groups that have been idle for {minutes} minutes lose their offsets")
+    });
+    of_records.into_iter().chain(of_offsets).collect()
 }

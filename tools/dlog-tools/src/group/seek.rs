@@ -1,9 +1,11 @@
 //! `dlog group seek`: moves the committed offsets of a group.
 
 use super::Kind;
+use crate::confirm;
 use anyhow::Context;
 use dlog_core::TopicName;
 use dlog_core::text::escape;
+use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, similar};
 use dlog_format::exit::Exit;
 use dlog_format::records::range::From;
@@ -26,6 +28,8 @@ pub struct SeekArgs {
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirm: Confirm,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -69,10 +73,11 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
         ));
     }
     let is_forward = |one: &Move| one.before.is_none_or(|before| before < one.after.offset);
-    if args.dry_run && moves.iter().any(is_forward) {
-        jobs.iter().for_each(|jobs| {
-            out::note(format!("warning: it has {jobs} there; those before the new start would go"))
-        });
+    if let Some(jobs) = &jobs
+        && moves.iter().any(is_forward)
+    {
+        out::note(format!("warning: it has {jobs} there; those before the new start would go"));
+        confirm::consent(args.confirm.yes || args.dry_run, &format!("Move {group}?")).await?;
     }
     let positions = moves.into_iter().map(|one| one.after).collect();
     if args.dry_run {
@@ -83,9 +88,6 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     }
     admin.set_positions(&args.group, positions).await.with_context(cannot)?;
     out::note(format!("moved {group}"));
-    jobs.into_iter().for_each(|jobs| {
-        out::note(format!("it had {jobs} there; those before the new start are gone"))
-    });
     Ok(Exit::Done)
 }
 

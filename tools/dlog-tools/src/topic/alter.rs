@@ -1,21 +1,19 @@
 //! `dlog topic alter`: changes the settings of topics or their number of replicas, or adds
 //! partitions.
 
-use super::{replicas, setting, settings, tables};
+use super::{replicas, risks, setting, settings};
 use crate::confirm;
 use crate::each::each;
-use crate::queue_losses;
 use anyhow::Context;
-use dlog_client::Client;
-use dlog_core::TopicName;
+use dlog_client::v1::TopicDescription;
+use dlog_client::{Admin, Client};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
+use dlog_core::{TopicId, TopicName};
 use dlog_format::cli::args::allow_long_wait;
 use dlog_format::cli::{ClientArgs, similar};
-use dlog_format::deletion::DeletionJson;
 use dlog_format::exit::Exit;
 use dlog_format::{out, show};
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::OnceCell;
 
 #[derive(clap::Args, Debug)]
 #[command(mut_arg("timeout", allow_long_wait))]
@@ -44,7 +42,7 @@ pub struct AlterArgs {
     /// Show what would change, without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask before a change that deletes records
+    /// Don't ask before a change that deletes, hides or reorders records
     #[arg(long, short)]
     yes: bool,
     /// Wait until every partition has the new number of replicas, for at most --timeout (10m by
@@ -61,12 +59,14 @@ pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     let mut resized = Vec::new();
     let exit = each(&args.names, async |name| {
         let name = name.as_str();
+        let before = review(&client, name, &config, &args).await?;
+        let admin = client.admin().only_topic(TopicId(before.id));
         if !config.is_empty() || args.replicas.is_some() {
-            alter_one(&client, name, config.clone(), &args).await?;
+            alter_one(&admin, &before, config.clone(), &args).await?;
             resized.push(name);
         }
         match args.partitions {
-            Some(partitions) => add_partitions(&client, name, partitions, args.dry_run).await,
+            Some(partitions) => add_partitions(&admin, name, partitions, args.dry_run).await,
             None => Ok(()),
         }
     });
@@ -81,24 +81,58 @@ pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-async fn add_partitions(
+/// Gets the consent to all that a topic's changes put at risk, before any is made. Returns the topic
+/// as it is.
+async fn review(
     client: &Client,
+    name: &str,
+    config: &BTreeMap<String, String>,
+    args: &AlterArgs,
+) -> anyhow::Result<TopicDescription> {
+    let cannot = || format!("can't alter topic {name}");
+    let admin = client.admin();
+    let before = admin.describe_topic(name).await;
+    let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
+    let mut is_risky = false;
+    let mut planned = Vec::new();
+    // A change that the cluster refuses needs no warning, so its dry run comes first.
+    if !config.is_empty() {
+        let after = match args.replicas {
+            Some(count) => admin
+                .change_replicas(name, count, config.clone(), true)
+                .await
+                .map(|plan| plan.config),
+            None => admin.alter_topic(name, config.clone(), true).await,
+        };
+        let after = after.with_context(cannot)?;
+        is_risky |= risks::of_settings(client, &before, config, &after, &[]).await;
+        planned = changes(&before.config, &after);
+    }
+    let present = before.partitions.len() as u32;
+    if let Some(count) = args.partitions.filter(|count| *count > present) {
+        if config.is_empty() {
+            let added = admin.add_partitions(name, count, true).await;
+            added.with_context(|| format!("can't give topic {name} {count} partitions"))?;
+        }
+        is_risky |= risks::of_added_partitions(client, &before).await;
+        planned.push(format!("partitions = {count} (it was {present})"));
+    }
+    if is_risky && !args.dry_run {
+        confirm::consent(args.yes, &format!("Set {}?", planned.join(", "))).await?;
+    }
+    Ok(before)
+}
+
+async fn add_partitions(
+    admin: &Admin,
     name: &str,
     partitions: u32,
     dry_run: bool,
 ) -> anyhow::Result<()> {
-    let added = client.admin().add_partitions(name, partitions, dry_run).await;
-    let added = similar::explain(&client.admin(), name, added).await;
+    let added = admin.add_partitions(name, partitions, dry_run).await;
     let added =
         added.with_context(|| format!("can't give topic {name} {partitions} partitions"))?;
     let before = added.before;
-    if before != partitions {
-        queue_losses::Queues::find(client)
-            .await
-            .warnings_of_added_partitions(name)
-            .into_iter()
-            .for_each(out::note);
-    }
     if before == partitions {
         out::note(format!("topic {name} has {partitions} partitions already"));
     } else if dry_run {
@@ -114,45 +148,15 @@ async fn add_partitions(
 
 /// Changes the settings and the number of replicas in one step, since each limits the other.
 async fn alter_one(
-    client: &Client,
-    name: &str,
+    admin: &Admin,
+    before: &TopicDescription,
     config: BTreeMap<String, String>,
     args: &AlterArgs,
 ) -> anyhow::Result<()> {
+    let name = before.name.as_str();
     let cannot = || format!("can't alter topic {name}");
-    let admin = client.admin();
     let dry_run = args.dry_run;
     let has_settings = !config.is_empty();
-    let before = admin.describe_topic(name).await;
-    let before = similar::explain(&admin, name, before).await.with_context(cannot)?;
-    let admin = admin.only_topic(dlog_core::TopicId(before.id));
-    tables::warn_of_conversion(client, &before, &config).await;
-    let asked = config.clone();
-    // Up to three warnings need the queues, and finding them describes each.
-    let found = OnceCell::new();
-    let queues = || found.get_or_init(|| queue_losses::Queues::find(client));
-    let deletion = DeletionJson::of(&admin, name, &config).await;
-    if deletion.is_some() || queue_losses::changes_retention(&config) {
-        // A change that the cluster refuses needs no warning.
-        let after = match args.replicas {
-            Some(count) => admin
-                .change_replicas(name, count, config.clone(), true)
-                .await
-                .map(|plan| plan.config),
-            None => admin.alter_topic(name, config.clone(), true).await,
-        };
-        let after = after.with_context(cannot)?;
-        queues().await.warnings_of_delays(name, &after, &[]).into_iter().for_each(out::note);
-        if let Some(deletion) = deletion {
-            out::note(deletion.warning(name));
-            queues().await.warnings_of_retention(name).into_iter().for_each(out::note);
-            // Scripts that were written for earlier versions have no --yes.
-            if !dry_run && !args.yes && confirm::has_terminal() {
-                confirm::agreed(&format!("Set {}?", changes(&before.config, &after).join(", ")))
-                    .await?;
-            }
-        }
-    }
     let after = match args.replicas {
         Some(count) => {
             let plan =
@@ -165,11 +169,7 @@ async fn alter_one(
     if !has_settings {
         return Ok(());
     }
-    tables::warn_of_retention(name, &asked, &after);
-    if dlog_jobs::compacts(&asked) {
-        queues().await.warnings_of_compaction(name).into_iter().for_each(out::note);
-    }
-    let changes = changes(&before.config.into_iter().collect(), &after);
+    let changes = changes(&before.config, &after);
     if dry_run {
         for change in &changes {
             out::line(change)?;

@@ -30,24 +30,27 @@ pub fn warn_of_retention(name: &str, asked: &Config, all: &Config) {
 }
 
 /// Reads a topic that these settings make a table, and says how many keys it would hide.
-pub async fn warn_of_conversion(client: &Client, topic: &TopicDescription, asked: &Config) {
+pub async fn warning_of_conversion(
+    client: &Client,
+    topic: &TopicDescription,
+    asked: &Config,
+) -> Option<String> {
     let name = &topic.name;
     let partitions = topic.partitions.len() as u32;
-    let is_converted = partitions > 1 && partitioner(&topic.config).is_none();
-    let Some(partitioner) = partitioner(asked) else { return };
-    if !is_converted {
-        return;
+    if partitions == 1 || partitioner(&topic.config).is_some() {
+        return None;
     }
+    let partitioner = partitioner(asked)?;
     let setting = format!("{PARTITIONER}={}", partitioner.name());
     match misplaced(client, name, |key| partitioner.partition(key, partitions)).await {
-        Ok(0) => {}
-        Ok(count) => out::note(format!(
+        Ok(0) => None,
+        Ok(count) => Some(format!(
             "warning: {setting} hides {count} keys of {name}, which are in other partitions than \
              it gives them\n\
              next: murmur2 fits Java, crc32 librdkafka, and fnv1a sarama; {PARTITIONER}=none ends \
              the table"
         )),
-        Err(error) => out::note(format!(
+        Err(error) => Some(format!(
             "warning: {setting} may hide keys of {name}, which can't be read: {error}"
         )),
     }
