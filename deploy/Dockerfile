@@ -17,6 +17,8 @@ RUN groupadd --system --gid 7411 dlog \
         --shell /usr/sbin/nologin dlog \
     && install -d -m 0770 -o dlog -g root /var/lib/dlog /var/lib/dlog-journal /etc/dlog /etc/dlog-sql
 ENV DLOG_DATA_DIR=/var/lib/dlog
+# A published port doesn't reach the container's loopback.
+ENV DLOG_DEV_LISTEN=0.0.0.0:9092
 VOLUME /var/lib/dlog
 EXPOSE 7411 7412 7413 9092
 STOPSIGNAL SIGTERM

@@ -25,13 +25,13 @@ jobs:
       matrix:
         stage: [lint, quick, unit, cluster, clients, sql, slow]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The upgrade tests build the last release from its commit.
           fetch-depth: 0
           persist-credentials: false
 
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: ${{ runner.temp }}/cache
           key: ci-${{ matrix.stage }}-${{ hashFiles('Cargo.*', 'sql/Cargo.*', 'scripts/**', 'tests/interop/requirements*') }}
@@ -46,7 +46,7 @@ jobs:
             /cache/dlog-ci/tree/scripts/build/prune.sh --always
             rm -rf /cache/dlog/engine /cache/dlog-ci/tree/.git /cache/dlog-ci/tree/target/debug/dlog-sql
 
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: steps-${{ matrix.stage }}

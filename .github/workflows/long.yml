@@ -55,7 +55,7 @@ jobs:
           - target: install-test
           - target: fresh-machine
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # Some tests build releases from their commits.
           fetch-depth: 0
@@ -74,7 +74,7 @@ jobs:
             ${{ matrix.before }}
             make ${{ matrix.target }} ${{ matrix.with }}
 
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs-${{ matrix.target }}
@@ -89,7 +89,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -99,11 +99,11 @@ jobs:
         with:
           run: make build && cp "$(scripts/build/released.sh)" target/dlog-released
 
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
 
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25

@@ -203,8 +203,14 @@ impl BatchStream {
             .later_by(self.idle_since.take().map_or(Duration::ZERO, |since| since.elapsed()));
         let Some(answer) = self.receive().await? else { return Ok(None) };
         let answer = self.check(answer)?;
+        if answer.marks.throttled {
+            crate::quota::warn();
+        }
         // Without `follow`, a response that only shows that the replica is alive gains no time.
-        if self.request.follow || answer.marks.next_offset > self.request.from {
+        if self.request.follow
+            || answer.marks.throttled
+            || answer.marks.next_offset > self.request.from
+        {
             let is_unbounded = self.request.follow || self.is_patient;
             self.deadline =
                 if is_unbounded { Deadline::never() } else { Deadline::after(self.timeout) };

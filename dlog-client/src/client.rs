@@ -49,6 +49,7 @@ pub struct Client {
     pub(crate) selection: Arc<crate::Selection>,
     pub(crate) needs_confirmed: bool,
     pub(crate) has_strict_timeout: bool,
+    pub(crate) waits_for_quota: bool,
 }
 
 #[derive(Debug)]
@@ -189,7 +190,16 @@ impl Client {
             selection: Arc::default(),
             needs_confirmed: false,
             has_strict_timeout: false,
+            waits_for_quota: false,
         }
+    }
+
+    /// The addresses of the nodes, as of the latest metadata. It isn't part of the stable interface.
+    #[doc(hidden)]
+    pub fn node_addresses(&self) -> Vec<String> {
+        let view = self.view();
+        let addresses = view.nodes.values().map(|node| node.address.clone());
+        addresses.filter(|address| !address.is_empty()).collect()
     }
 
     /// Returns the client once a node has answered it.
@@ -409,6 +419,7 @@ impl Client {
     {
         let mut tries = Tries::new(retry, random_seed());
         let mut named = None::<String>;
+        let mut deadline = deadline;
         loop {
             let mut addresses = self.addresses(first);
             // A node that is behind names another, which a new client may not know yet.
@@ -432,6 +443,7 @@ impl Client {
                         if error.code() == ErrorCode::Unavailable {
                             named = error.detail().leader_address.clone().or(named);
                         }
+                        deadline = self.deadline_after(&error, deadline);
                         strangers += usize::from(error.code() == ErrorCode::WrongCluster);
                         self.view().is_replaced |= strangers == addresses.len();
                         last = Some(more_telling(last, tries.judge(error)?));

@@ -15,7 +15,7 @@
 //! let record = Record::new(TimestampMs(1), "3 apples");
 //! let sealed = Sealer::new(Encryption::to([key.public()])?, "orders", 0)?.seal(record.clone())?;
 //!
-//! let mut opener = Opener::new(Decryption::with([key])?, "orders");
+//! let mut opener = Opener::new(Decryption::with([key])?.any_producer(), "orders");
 //! let opened = opener.open(ConsumedRecord { partition: 0, offset: Offset(0), record: sealed })?;
 //! assert_eq!(opened.map(|found| found.record), Some(record));
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -30,6 +30,7 @@ mod keys;
 mod known;
 mod opener;
 mod options;
+mod refusals;
 mod sealer;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ mod unverified;
 pub use keys::{PrivateKey, PublicKey};
 pub use opener::Opener;
 pub use options::{Decryption, Encryption};
+pub(crate) use refusals::Refusals;
 pub use sealer::Sealer;
 pub use unverified::{Cause, Unverified};
 

@@ -7,7 +7,7 @@ pub(crate) mod reader;
 use crate::client::Client;
 use crate::consumer::{ConsumedRecord, Consumer, ConsumerOptions, Start};
 use crate::deadline::Deadline;
-use crate::encryption::Decryption;
+use crate::encryption::{Decryption, Refusals};
 use crate::error::Error;
 use crate::metadata::Topic;
 use dlog_core::Offset;
@@ -49,6 +49,7 @@ pub struct GroupConsumer {
     /// The partition of the last record, and the offset after it.
     last: Option<(u32, Offset)>,
     is_by_hand: bool,
+    refusals: Refusals,
     commands: mpsc::Sender<Command>,
     /// Receives the error with which the group was lost.
     lost: mpsc::Receiver<Error>,
@@ -84,6 +85,7 @@ impl GroupConsumer {
             }
             *done.lock().unwrap_or_else(PoisonError::into_inner) = starts;
         }
+        let refusals = reader.refusals.clone();
         tokio::spawn(reader.run(received, lose));
         let read = BTreeMap::new();
         let last = None;
@@ -93,6 +95,7 @@ impl GroupConsumer {
             read,
             last,
             is_by_hand: false,
+            refusals,
             commands,
             lost,
             is_lost: false,
@@ -110,11 +113,14 @@ impl GroupConsumer {
 
     /// Verifies and decrypts all records, as [`Consumer::decrypting`] does. The group never commits
     /// past a record that can't be verified, unless it is [skipped](Decryption::skip_unverified).
+    /// Its commit notes a replay or a gap, so that its next reader stops there too.
     ///
     /// # Errors
     /// As [`Consumer::decrypting`].
     pub fn decrypting(self, decryption: Decryption) -> Result<GroupConsumer, Error> {
-        Ok(GroupConsumer { consumer: self.consumer.decrypting(decryption)?, ..self })
+        let mut consumer = self.consumer.decrypting(decryption)?;
+        consumer.share_refusals(&self.refusals);
+        Ok(GroupConsumer { consumer, ..self })
     }
 
     /// Marks all records that were returned so far as done. Their offsets are committed within a

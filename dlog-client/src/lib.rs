@@ -70,6 +70,7 @@ mod options;
 pub mod partitioner;
 mod producer;
 pub mod queue;
+mod quota;
 mod retry;
 mod router;
 mod security;

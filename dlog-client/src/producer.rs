@@ -283,7 +283,8 @@ impl Producer {
         let shared = &self.inner.shared;
         let cost = shared.ready(&topic.name, &mut record)?;
         let deadline = shared.clock.now().plus(shared.options.timeout);
-        let room = self.room(cost.min(shared.options.in_flight_bytes), deadline).await?;
+        let (room, deadline) =
+            self.room(cost.min(shared.options.in_flight_bytes), deadline).await?;
         let partition = self.choose(topic, None, &record, cost)?;
         let (reply, answer) = oneshot::channel();
         self.to_queue(
@@ -406,22 +407,28 @@ impl Producer {
                 .await
                 .map_err(Error::of_read)?;
         }
-        let room = self.room(cost.min(shared.options.in_flight_bytes), at).await?;
+        let (room, at) = self.room(cost.min(shared.options.in_flight_bytes), at).await?;
         Ok((topic, room, at))
     }
 
-    /// Waits for capacity among the bytes in flight.
+    /// Waits for capacity among the bytes in flight. Also returns the deadline, which a quota
+    /// may have moved.
     async fn room(
         &self,
         bytes: usize,
-        until: MonotonicTime,
-    ) -> Result<OwnedSemaphorePermit, Error> {
+        mut until: MonotonicTime,
+    ) -> Result<(OwnedSemaphorePermit, MonotonicTime), Error> {
         let shared = &self.inner.shared;
         let permits = u32::try_from(bytes).expect("checked with the options");
         let mut room = std::pin::pin!(shared.room.clone().acquire_many_owned(permits));
         loop {
-            match Deadline::at(shared.clock.instant(until)).bound(room.as_mut()).await {
-                Some(Ok(room)) => return Ok(room),
+            let times_throttled = shared.links.times_throttled();
+            let given = Deadline::at(shared.clock.instant(until)).bound(room.as_mut()).await;
+            if shared.links.times_throttled() != times_throttled {
+                until = shared.clock.now().plus(shared.options.timeout);
+            }
+            match given {
+                Some(Ok(room)) => return Ok((room, until)),
                 Some(Err(_)) => return Err(shared.closed()),
                 // The process was stopped for a while, which doesn't count against the deadline.
                 None if shared.clock.now() < until => {}

@@ -139,8 +139,10 @@ impl Client {
         if joined.await.is_err() {
             return Err(task.await.map_err(task_ended)?.expect_err("it has ended without joining"));
         }
-        let readers = Readers::new(self.clone(), Arc::clone(&reading));
-        let starts = Arc::new(Starts { client: self.clone(), group, options: reading, existing });
+        let refusals = link.refusals.clone();
+        let readers = Readers::new(self.clone(), Arc::clone(&reading), refusals.clone());
+        let starts =
+            Arc::new(Starts { client: self.clone(), group, options: reading, existing, refusals });
         let (lookups, read, revoked, is_by_hand, has_ended) = Default::default();
         Ok(SharedConsumer {
             link,
@@ -186,6 +188,7 @@ impl SharedConsumer {
             self.readers.decryption.is_some(),
             !self.starts.client.selection().is_everything(),
         )?;
+        decryption.check()?;
         if self.readers.has_started() {
             return Err(Error::rejected(
                 ErrorCode::InvalidArgument,

@@ -156,6 +156,8 @@ numbered! {
         /// A topic setting is refused. The code is `invalid_argument`, `unsupported` or
         /// `unsafe_refused`.
         InvalidSetting = 11, "invalid_setting";
+        /// The user is over its quota. The code is `overloaded`.
+        Quota = 12, "quota";
     }
 }
 
@@ -302,7 +304,10 @@ impl ErrorDetail {
     /// its code keeps that name and its exit code, since scripts depend on both.
     pub fn shown_reason(&self) -> Option<ErrorReason> {
         self.reason.filter(|reason| {
-            !matches!(reason, ErrorReason::TieredStorage | ErrorReason::InvalidSetting)
+            !matches!(
+                reason,
+                ErrorReason::TieredStorage | ErrorReason::InvalidSetting | ErrorReason::Quota
+            )
         })
     }
 

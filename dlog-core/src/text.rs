@@ -30,6 +30,25 @@ pub fn escape_lines(text: &str) -> Cow<'_, str> {
     escape_where(text, |c| c != '\n' && is_unprintable(c))
 }
 
+/// As [`escape_lines`], and keeps tabs: for a record's bytes on a terminal.
+pub fn escape_record(bytes: &[u8]) -> String {
+    let must_escape = |c| !matches!(c, '\n' | '\t') && is_unprintable(c);
+    escape_where(&String::from_utf8_lossy(bytes), must_escape).into_owned()
+}
+
+/// The same lines of JSON for a terminal. JSON itself escapes only the controls of ASCII.
+pub fn escape_json(json: &[u8]) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for c in String::from_utf8_lossy(json).chars() {
+        if c > '~' && is_unprintable(c) {
+            escaped += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
 fn escape_where(text: &str, must_escape: impl Fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(&must_escape) {
         return Cow::Borrowed(text);

@@ -17,7 +17,7 @@ fn produce() -> v1::ProduceRequest {
         batch: Bytes::from_static(b"batch"),
         acks: v1::Acks::All.into(),
         timeout_ms: 1500,
-        transactional_id: String::new(),
+        ..Default::default()
     }
 }
 

@@ -83,6 +83,7 @@ pub struct Access {
     passwords: BTreeMap<PasswordName, Password>,
     /// Empty until the first password is set.
     decoy_key: Secret,
+    certificate_users: BTreeSet<String>,
 }
 
 impl Access {
@@ -191,6 +192,31 @@ impl Access {
         self.allows(user, Operation::Describe, Resource::Cluster, "")
     }
 
+    /// The users as whom a certificate of the users' CA may log in although they have a role.
+    pub fn certificate_users(&self) -> &BTreeSet<String> {
+        &self.certificate_users
+    }
+
+    /// Whether a grant that names this user gives it a role. The grants of [`EVERY_USER`] don't
+    /// count, since a certificate gets them under any name.
+    pub fn has_own_role(&self, user: &str) -> bool {
+        self.rights
+            .get(user)
+            .is_some_and(|rights| rights.allows(Operation::Describe, Resource::Cluster, ""))
+    }
+
+    /// The users with a role: those without a token or password, and the others.
+    pub fn role_holders_by_login(&self) -> (Vec<String>, Vec<String>) {
+        let with_login = BTreeSet::from_iter(self.users_with_login());
+        let holders = self.users.keys().filter(|user| self.has_own_role(user));
+        holders.cloned().partition(|user| !with_login.contains(user))
+    }
+
+    /// A user comes once for each of its tokens and passwords.
+    fn users_with_login(&self) -> impl Iterator<Item = &String> {
+        self.tokens().map(|token| &token.user).chain(self.passwords.keys().map(|name| &name.user))
+    }
+
     /// Takes one entry of the state store.
     pub(crate) fn load(&mut self, key: AccessKey, value: &[u8]) -> Result<(), String> {
         match key {
@@ -202,6 +228,7 @@ impl Access {
                 self.rights.entry(grant.user.clone()).or_default().insert(&grant);
             }
             AccessKey::Password(name) => _ = self.passwords.insert(name, decode(value)?),
+            AccessKey::CertificateUser(name) => _ = self.certificate_users.insert(name),
             AccessKey::DecoyKey => self.decoy_key = decode(value)?,
             AccessKey::Revoked(fingerprint) => _ = self.revoked.insert(fingerprint),
         }
@@ -222,6 +249,9 @@ impl Access {
         if !self.decoy_key.0.is_empty() {
             changes.put(AccessKey::DecoyKey, &self.decoy_key);
         }
+        for name in &self.certificate_users {
+            changes.put(AccessKey::CertificateUser(name.clone()), &());
+        }
         self.grants().for_each(|grant| changes.put(AccessKey::Grant(grant), &()));
         self.revoked
             .iter()
@@ -230,11 +260,8 @@ impl Access {
 
     pub(crate) fn check(&self) -> Result<(), String> {
         let granted = self.rights.keys().filter(|user| *user != EVERY_USER);
-        let with_login = self
-            .tokens()
-            .map(|token| &token.user)
-            .chain(self.passwords.keys().map(|name| &name.user));
-        match with_login.chain(granted).find(|user| !self.has_user(user)) {
+        let mut named = self.users_with_login().chain(granted).chain(&self.certificate_users);
+        match named.find(|user| !self.has_user(user)) {
             Some(user) => {
                 Err(format!("a token, a password or a grant belongs to the unknown user {user:?}"))
             }
@@ -253,6 +280,7 @@ pub(crate) enum AccessKey {
     Revoked(Digest),
     Password(PasswordName),
     DecoyKey,
+    CertificateUser(String),
 }
 
 impl StateKey for AccessKey {
@@ -272,6 +300,7 @@ impl StateKey for AccessKey {
             AccessKey::Password(PasswordName { user, mechanism }) => {
                 format!("password/{}/{mechanism}", escaped(user)).into()
             }
+            AccessKey::CertificateUser(name) => [b"certificate/", name.as_bytes()].concat(),
             AccessKey::DecoyKey => b"access/decoy".to_vec(),
             AccessKey::Revoked(fingerprint) => [b"revoked/", &fingerprint[..]].concat(),
         }
@@ -291,6 +320,7 @@ impl AccessKey {
         }
         Some(match split(bytes)? {
             (b"user", name) => AccessKey::User(text(name)?),
+            (b"certificate", name) => AccessKey::CertificateUser(text(name)?),
             (b"token", id) => AccessKey::Token(text(id)?),
             (b"access", b"decoy") => AccessKey::DecoyKey,
             (b"password", rest) => {

@@ -47,6 +47,7 @@ use crate::changes::Changes;
 use crate::command::{
     AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas,
 };
+use crate::level::LEVEL_OF_CERTIFICATE_USERS;
 use crate::level::{LEVEL_OF_DELETED_TOPICS, LEVEL_OF_RANDOM_PRODUCERS};
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
@@ -320,6 +321,12 @@ impl Catalogue {
                 && self.ids.next_log() > LogId(1)
             {
                 self.deleted_tiered.first_log = self.ids.next_log();
+            }
+            if (self.level + 1..=level).contains(&LEVEL_OF_CERTIFICATE_USERS) {
+                // A certificate may be the only login of these users.
+                let (allow_certificates, _) = self.access.role_holders_by_login();
+                let change = ChangeAccess { allow_certificates, ..ChangeAccess::default() };
+                self.change_access(&change, changes).expect("the users exist");
             }
             self.level = level;
             changes.put(

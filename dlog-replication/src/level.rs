@@ -88,6 +88,8 @@
 //!
 //! Level 11 allows:
 //! - a default limit on the delays of a queue, and jobs that die of a time in seconds
+//! - users with a role who allow certificates:
+//!   [`Access::certificate_users`](crate::access::Access::certificate_users)
 
 use crate::command::CommandBody;
 use crate::settings::level_of;
@@ -199,6 +201,8 @@ pub const LEVEL_OF_FITNESS: u32 = 10;
 pub const LEVEL_OF_TOPIC_SPREAD: u32 = 10;
 /// The level from which new queues hold back delayed jobs, and no job runs before its time.
 pub const LEVEL_OF_DEFAULT_DELAYS: u32 = 11;
+/// The level from which a users' certificate logs in as a user with a role only if it allows that.
+pub const LEVEL_OF_CERTIFICATE_USERS: u32 = 11;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.
@@ -219,6 +223,9 @@ impl CommandBody {
                 if !register.further_client_addresses.is_empty() =>
             {
                 3
+            }
+            CommandBody::ChangeAccess(change) if change.names_certificate_users() => {
+                LEVEL_OF_CERTIFICATE_USERS
             }
             CommandBody::ChangeAccess(change) if change.needs_level_of_free_names() => {
                 LEVEL_OF_FREE_NAMES

@@ -23,6 +23,7 @@ pub(crate) use values::EMPTY_LIST;
 pub use values::Values;
 
 use crate::outcome::shown;
+use dlog_core::limits::RETENTION_SLACK_BYTES;
 use std::collections::BTreeMap;
 use values::UNLIMITED;
 

@@ -14,10 +14,13 @@ released_commit=4e92085c
 
 kind=${DLOG_KUBERNETES:-kube}
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/dlog-ci/tools/$kind
-packages=(kubernetes-client=1.34 kubernetes-helm=4)
+packages=(kubernetes-helm=4)
 if [ "$kind" = kube ]; then
     scripts/setup.sh --kubernetes
-    packages+=(kubernetes-server=1.34 kubernetes-node=1.34 etcd coredns)
+    packages+=(kubernetes-client=1.34 kubernetes-server=1.34 kubernetes-node=1.34 etcd coredns)
+else
+    # kind runs a recent Kubernetes, and kubectl may differ from it by only one version.
+    packages+=(kubernetes-client)
 fi
 if ! [ -e "$tools/complete" ]; then
     rm -rf "$tools"

@@ -113,9 +113,18 @@ async fn print(
     let mut rows = deadline.limit(session.run(Query::new(statement), Vec::new(), warnings)).await?;
     let mut output = Output::new(&rows.schema, args)?;
     while let Some(batch) = deadline.limit(rows.batches.try_next()).await? {
-        write(output.encode(&batch)?).await?;
+        write(shown(output.encode(&batch)?, args.output)).await?;
     }
-    write(output.finish()?).await
+    write(shown(output.finish()?, args.output)).await
+}
+
+/// A terminal would obey the escape sequences in a value.
+fn shown(bytes: Vec<u8>, format: Format) -> Vec<u8> {
+    match format {
+        Format::Json if io::stdout().is_terminal() => dlog_core::text::escape_json(&bytes).into(),
+        Format::Csv if io::stdout().is_terminal() => dlog_core::text::escape_record(&bytes).into(),
+        _ => bytes,
+    }
 }
 
 /// Writes on another thread, so that Ctrl-C works while the reader of a pipe pauses.

@@ -40,6 +40,7 @@ SWITCHES = [
     "sql.enabled",
     "antiAffinity.required",
     "apply.confirm",
+    "networkPolicy.enabled",
 ]
 
 
@@ -59,6 +60,18 @@ class Rendering(unittest.TestCase):
     def test_the_default_image_has_this_version(self) -> None:
         [container] = template({})["spec"]["containers"]
         self.assertEqual(container["image"], f"dlog:{dlog('--version').split()[1]}")
+
+    def test_only_the_named_scrapers_reach_the_metrics(self) -> None:
+        def ingress(values: Object) -> list[Object]:
+            return render(values)["NetworkPolicy/dlog"]["spec"]["ingress"]
+
+        to_all = {"ports": [{"port": 7411}, {"port": 7412}]}
+        scrapers = [{"podSelector": {"matchLabels": {"app": "prometheus"}}}]
+        self.assertEqual(ingress({}), [to_all])
+        self.assertEqual(
+            ingress({"networkPolicy.metricsFrom": scrapers}), [to_all, {"ports": [{"port": 7413}], "from": scrapers}]
+        )
+        self.assertNotIn("NetworkPolicy/dlog", render({"networkPolicy.enabled": False}))
 
     def test_selectors_match_the_nodes_and_not_the_admin_pod(self) -> None:
         objects = render({})

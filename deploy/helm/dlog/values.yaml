@@ -115,6 +115,14 @@ tier:
 # An existing ServiceAccount for the nodes, for example one that has a role in your cloud.
 serviceAccountName: ""
 
+# A NetworkPolicy closes the metrics port 7413, and leaves the nodes' other ports open to all.
+networkPolicy:
+  # Turn it off if you have policies of your own: Kubernetes allows what any one policy allows.
+  enabled: true
+  # Who may scrape, as a policy's `from`. For example:
+  # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  metricsFrom: []
+
 # Use "[::]" in a cluster with IPv6.
 listenAddress: 0.0.0.0
 

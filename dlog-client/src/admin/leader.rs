@@ -100,6 +100,7 @@ impl Client {
         let mut tries = Tries::new(Retry::Always, random_seed());
         let mut stale_since = None;
         let mut turns = Turns::default();
+        let mut deadline = deadline;
         let what = format!("{doing} {}/{partition}", topic.name);
         loop {
             let tried = async {
@@ -129,6 +130,7 @@ impl Client {
             let failed_at = Instant::now();
             let hinted = self.take_hint(&topic.name, partition, &error);
             let error = tries.judge(error)?;
+            deadline = self.deadline_after(&error, deadline);
             let next = tries.pause(error, hinted, &what, deadline).await?;
             stale_since = (next == Next::Ask).then_some(failed_at);
             turns.failed();

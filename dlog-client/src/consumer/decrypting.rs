@@ -2,7 +2,7 @@
 //! their retries and reconnects, know nothing of encryption.
 
 use super::{ConsumedRecord, Consumer};
-use crate::encryption::{Decryption, Opener};
+use crate::encryption::{Decryption, Opener, Refusals};
 use crate::error::Error;
 use dlog_core::{ErrorCode, Offset};
 
@@ -28,10 +28,12 @@ impl Consumer {
     /// [`Error::unverified`] says why, and [`Consumer::positions`] stays at it.
     ///
     /// # Errors
-    /// `invalid_argument` if the consumer decrypts already, or its client has a
-    /// [`Selection`](crate::Selection); use [`Decryption::filter`] instead.
+    /// `invalid_argument` if the decryption names no [producers](Decryption::trust), the consumer
+    /// decrypts already, or its client has a [`Selection`](crate::Selection); use
+    /// [`Decryption::filter`] instead.
     pub fn decrypting(mut self, decryption: Decryption) -> Result<Consumer, Error> {
         check_decryption(self.opener.is_some(), self.is_selective)?;
+        decryption.check()?;
         let mut opener = Opener::new(decryption, self.topic_name());
         for (partition, _) in self.positions().into_iter().filter(|(_, next)| *next == Offset::ZERO)
         {
@@ -39,6 +41,11 @@ impl Consumer {
         }
         self.opener = Some(Box::new(opener));
         Ok(self)
+    }
+
+    /// Lets a consumer that decrypts share its refusals with its group.
+    pub(crate) fn share_refusals(&mut self, refusals: &Refusals) {
+        self.opener.iter_mut().for_each(|opener| opener.join(refusals));
     }
 
     /// Notes that a reader begins or goes on at an offset that doesn't follow its last record.

@@ -3,11 +3,13 @@
 use super::cipher::{Cipher, EnvelopeHash, SEAL_BYTES};
 use super::envelope::Envelope;
 use super::known::{Known, KnownKeys};
+use super::refusals::{Refusal, Refusals};
 use super::{Cause, Decryption, ENVELOPE_HEADER, SEAL_HEADER, Unverified, is_own_header, sha256};
 use crate::consumed::ConsumedRecord;
 use bytes::BytesMut;
 use dlog_core::{Offset, Record};
 use dlog_protocol::dead_letter::{self, Origin};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Verifies and decrypts a topic's records, for programs that read them by other means than
@@ -28,6 +30,10 @@ pub struct Opener {
     /// Room for opened values.
     buffer: BytesMut,
     checks_order: bool,
+    /// Where the reader's group keeps its refusals.
+    refusals: Option<Refusals>,
+    /// Those of the group's earlier readers, by partition.
+    refused_before: BTreeMap<u32, Refusal>,
 }
 
 /// A data key that is ready for use. The next record most likely has the same, and then costs no
@@ -54,7 +60,15 @@ impl Opener {
             refused: None,
             buffer: BytesMut::new(),
             checks_order: true,
+            refusals: None,
+            refused_before: BTreeMap::new(),
         }
+    }
+
+    /// Refuses again what the group has refused, and notes what it refuses itself.
+    pub(crate) fn join(&mut self, refusals: &Refusals) {
+        self.refused_before = refusals.of_topic(&self.topic);
+        self.refusals = Some(refusals.clone());
     }
 
     /// This opener for records that come in any order and any number of times, as jobs do. It
@@ -91,7 +105,7 @@ impl Opener {
         &mut self,
         mut found: ConsumedRecord,
     ) -> Result<Option<ConsumedRecord>, Unverified> {
-        let Err(cause) = self.decrypt_any(found.partition, &mut found.record) else {
+        let Err(cause) = self.verify(&mut found) else {
             let matches =
                 self.decryption.filter.as_ref().is_none_or(|filter| filter.matches(&found.record));
             return Ok(matches.then_some(found));
@@ -102,9 +116,25 @@ impl Opener {
             offset: found.offset,
             cause,
         };
-        let Some(report) = &self.decryption.skip else { return Err(unverified) };
+        let Some(report) = &self.decryption.skip else {
+            self.refusals.iter().for_each(|refusals| refusals.note(&unverified));
+            return Err(unverified);
+        };
         report(&unverified);
         Ok(None)
+    }
+
+    fn verify(&mut self, found: &mut ConsumedRecord) -> Result<(), Cause> {
+        let before = self.refused_before.get(&found.partition);
+        match before.filter(|it| it.offset == found.offset).map(|it| it.cause.clone()) {
+            None => self.decrypt_any(found.partition, &mut found.record),
+            // The count goes on from the record behind a gap, but not from a replayed one.
+            Some(gap @ Cause::Gap { .. }) => {
+                self.decrypt_any(found.partition, &mut found.record)?;
+                if self.decryption.allows_gaps { Ok(()) } else { Err(gap) }
+            }
+            Some(replay) => Err(replay),
+        }
     }
 
     /// A dead letter of a former topic is opened as the job that it was. Jobs die in any order.
@@ -183,12 +213,11 @@ impl Opener {
 
     /// Checks an envelope that is new in this partition, and takes its data key.
     fn admit(&self, envelope: &[u8], partition: u32) -> Result<Known, Cause> {
-        let Decryption { keys, trusted, former_names, .. } = &self.decryption;
+        let Decryption { keys, trusted, takes_any_producer, former_names, .. } = &self.decryption;
         let envelope = Envelope::parse(envelope)?;
         envelope.verify()?;
-        if trusted.as_ref().is_some_and(|trusted| {
-            !trusted.iter().any(|key| Some(key.signing()) == envelope.signer)
-        }) {
+        let mut trusted = trusted.iter().flatten();
+        if !takes_any_producer && !trusted.any(|key| Some(key.signing()) == envelope.signer) {
             return Err(Cause::Untrusted { is_signed: envelope.signer.is_some() });
         }
         let is_of_topic =

@@ -93,12 +93,13 @@ impl Encryption {
 
 type Report = Arc<dyn Fn(&Unverified) + Send + Sync>;
 
-/// The keys of a reader, and what it accepts. By default it accepts what anybody has encrypted to
-/// one of its keys, in order and without gaps, and fails at any other record.
+/// The keys of a reader, and what it accepts: what [trusted](Decryption::trust) producers have
+/// encrypted to one of its keys, in order and without gaps. It fails at any other record.
 #[derive(Clone)]
 pub struct Decryption {
     pub(super) keys: Vec<PrivateKey>,
     pub(super) trusted: Option<Vec<PublicKey>>,
+    pub(super) takes_any_producer: bool,
     pub(super) allows_gaps: bool,
     pub(super) former_names: Vec<TopicName>,
     pub(super) filter: Option<Filter>,
@@ -118,6 +119,7 @@ impl Decryption {
         Ok(Decryption {
             keys,
             trusted: None,
+            takes_any_producer: false,
             allows_gaps: false,
             former_names: Vec::new(),
             filter: None,
@@ -126,12 +128,30 @@ impl Decryption {
     }
 
     /// Accepts only records that one of `producers` has [signed](Encryption::signed_with); with an
-    /// empty list, none. Without this, anybody who knows a reader's public key can write for it.
-    /// Further calls add to the list.
+    /// empty list, none. Further calls add to the list. A reader needs this, or
+    /// [`Decryption::any_producer`].
     #[must_use]
     pub fn trust(mut self, producers: impl IntoIterator<Item = PublicKey>) -> Decryption {
         self.trusted.get_or_insert_default().extend(producers);
-        self
+        Decryption { takes_any_producer: false, ..self }
+    }
+
+    /// Accepts the records of anybody who knows a reader's public key, also unsigned ones. It has
+    /// no effect beside [`Decryption::trust`].
+    #[must_use]
+    pub fn any_producer(self) -> Decryption {
+        Decryption { takes_any_producer: self.trusted.is_none(), ..self }
+    }
+
+    /// Checks that the program has said whose records it accepts.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        if self.trusted.is_none() && !self.takes_any_producer {
+            return Err(invalid(
+                "anybody who knows a public key can encrypt for it: name the producers with \
+                 Decryption::trust, or call Decryption::any_producer",
+            ));
+        }
+        Ok(())
     }
 
     /// Accepts that records are missing, as in a compacted topic. Repeated and reordered records

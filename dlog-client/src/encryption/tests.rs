@@ -21,7 +21,7 @@ fn encryption() -> Encryption {
 }
 
 fn decryption() -> Decryption {
-    Decryption::with([key(1)]).expect("one key")
+    Decryption::with([key(1)]).expect("one key").any_producer()
 }
 
 fn record(value: impl ToString) -> Record {
@@ -357,7 +357,7 @@ proptest! {
         let encryption = Encryption::to((0..readers).map(|byte| key(byte).public())).expect("up to 16");
         let encryptions = [encryption.clone(), encryption.clone(), encryption.signed_with(key(99))];
         let mut sealers = encryptions.clone().map(|encryption| Sealer::new(encryption, "t", 0).expect("a name"));
-        let mut opener = from_zero(Decryption::with([key(77), key(reader % readers)]).expect("keys"));
+        let mut opener = from_zero(Decryption::with([key(77), key(reader % readers)]).expect("keys").any_producer());
         let size = |record: &Record| {
             let headers = record.headers.iter().map(|it| it.key.len() + it.value.as_ref().map_or(0, Bytes::len));
             headers.sum::<usize>() + record.value.as_ref().map_or(0, Bytes::len)

@@ -4,6 +4,7 @@ use crate::backoff::random_seed;
 use crate::client::{Client, Retry};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
+use crate::encryption::Refusals;
 use crate::error::Error;
 use crate::metadata::Topic;
 use dlog_core::{ErrorCode, Offset};
@@ -11,7 +12,7 @@ use dlog_protocol::services;
 use dlog_protocol::v1::{
     CommitPositionsRequest, GroupMembership, GroupPosition, JoinGroupRequest, JoinGroupResponse,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -52,6 +53,9 @@ pub(super) struct Reader {
     committed: Offsets,
     /// The offsets that were sent last. After a failure it is unknown whether they were stored.
     attempted: Offsets,
+    pub(super) refusals: Refusals,
+    /// The partitions whose newest refusal isn't committed.
+    refusing: BTreeSet<u32>,
 }
 
 /// The error if another reader has the group, or may have had it.
@@ -82,14 +86,21 @@ impl Reader {
             host: String::new(),
             topic_ids: [(topic.name.to_string(), topic.id.0)].into(),
         };
-        let committed = Offsets::new();
-        let attempted = Offsets::new();
-        let call = None;
-        let membership = None;
-        let topic = topic.name.to_string();
-        let mut reader =
-            Reader { client, request, topic, call, membership, done, committed, attempted };
-        reader.committed = reader.call().await?;
+        let mut reader = Reader {
+            client,
+            request,
+            topic: topic.name.to_string(),
+            call: None,
+            membership: None,
+            done,
+            committed: Offsets::new(),
+            attempted: Offsets::new(),
+            refusals: Refusals::default(),
+            refusing: BTreeSet::new(),
+        };
+        let positions = reader.call().await?;
+        reader.refusals.load(&positions);
+        reader.committed = offsets(&positions);
         reader.attempted.clone_from(&reader.committed);
         Ok(reader)
     }
@@ -100,7 +111,7 @@ impl Reader {
     }
 
     /// Joins the group, and returns its committed offsets.
-    async fn call(&mut self) -> Result<Offsets, Error> {
+    async fn call(&mut self) -> Result<Vec<GroupPosition>, Error> {
         let client = &self.client;
         let call = |connection: Connection, _| {
             let (requests, receiver) = mpsc::channel(1);
@@ -125,13 +136,13 @@ impl Reader {
         })?;
         self.membership = first.membership;
         self.call = Some(call);
-        Ok(first.positions.into_iter().map(|at| (at.partition, Offset(at.offset))).collect())
+        Ok(first.positions)
     }
 
     /// Joins the group again after the call has ended. If another reader has committed offsets
     /// meanwhile, this reader must stop, since its next commit would move those offsets back.
     async fn rejoin(&mut self) -> Result<(), Error> {
-        let found = self.call().await?;
+        let found = offsets(&self.call().await?);
         let is_own = |partition: &u32| {
             let at = found.get(partition);
             at == self.committed.get(partition) || at == self.attempted.get(partition)
@@ -196,13 +207,12 @@ impl Reader {
     /// Commits the offsets that changed.
     async fn commit(&mut self) -> Result<(), Error> {
         let done = self.done.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let is_new =
-            |(partition, next): &(&u32, &Offset)| self.committed.get(partition) != Some(next);
-        let position = |(partition, next): (&u32, &Offset)| GroupPosition {
-            topic: self.topic.clone(),
-            partition: *partition,
-            offset: next.0,
-            metadata: String::new(),
+        self.refusing.extend(self.refusals.take_new().into_iter().map(|(_, partition)| partition));
+        let is_new = |(partition, next): &(&u32, &Offset)| {
+            self.committed.get(partition) != Some(next) || self.refusing.contains(partition)
+        };
+        let position = |(partition, next): (&u32, &Offset)| {
+            self.refusals.position(&self.topic, *partition, *next)
         };
         let positions: Vec<GroupPosition> = done.iter().filter(is_new).map(position).collect();
         if positions.is_empty() {
@@ -218,6 +228,7 @@ impl Reader {
             self.send(positions).await?;
         }
         self.committed.extend(done);
+        self.refusing.clear();
         Ok(())
     }
 
@@ -240,6 +251,10 @@ impl Reader {
         let ends = async { while let Ok(Some(_)) = answers.message().await {} };
         let _ = self.client.deadline().bound(ends).await;
     }
+}
+
+fn offsets(positions: &[GroupPosition]) -> Offsets {
+    positions.iter().map(|at| (at.partition, Offset(at.offset))).collect()
 }
 
 /// Returns once the call has ended, or at once if there is no call.

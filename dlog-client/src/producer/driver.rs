@@ -113,6 +113,8 @@ pub(crate) struct Driver {
     stopped: watch::Receiver<Option<Error>>,
     transaction: Option<OpenTransaction>,
     sealer: Option<Box<Sealer>>,
+    /// [`Links::times_throttled`](super::link::Links::times_throttled) at the latest turn.
+    times_throttled: u64,
 }
 
 impl Driver {
@@ -148,6 +150,7 @@ impl Driver {
             .clone()
             .map(|keys| Box::new(Sealer::of(keys, topic.name.clone(), partition.0)));
         let driver = Driver {
+            times_throttled: shared.links.times_throttled(),
             shared,
             topic: topic.name.clone(),
             topic_id: topic.id,
@@ -216,6 +219,10 @@ impl Driver {
     /// Runs one turn of the queue, and another one whenever a link turned out to be closed.
     fn turn(&mut self) -> MonotonicTime {
         self.expire_data_key();
+        let times = self.shared.links.times_throttled();
+        if std::mem::replace(&mut self.times_throttled, times) != times {
+            self.queue.wait_until(self.shared.clock.now().plus(self.shared.options.timeout));
+        }
         loop {
             if self.link.as_ref().is_some_and(|link| link.is_closed()) {
                 self.queue.link_closed();
@@ -393,6 +400,7 @@ impl Driver {
                 .as_ref()
                 .map(|open| open.id.to_string())
                 .unwrap_or_default(),
+            accepts_throttled: true,
         };
         let request_id = request.request_id;
         link.submit(request, send.attempt, &self.event_sender)?;

@@ -116,13 +116,26 @@ pub(crate) struct Links {
     batch_bytes: usize,
     /// The next number of a link or a request.
     numbers: AtomicU64,
+    /// How often a node has said that requests wait for the quota.
+    throttled: Arc<AtomicU64>,
     open: Mutex<BTreeMap<NodeId, Arc<Slot>>>,
 }
 
 impl Links {
     /// Links for batches of up to `batch_bytes` bytes.
     pub(crate) fn new(client: Client, batch_bytes: usize) -> Links {
-        Links { client, batch_bytes, numbers: AtomicU64::new(1), open: Mutex::default() }
+        Links {
+            client,
+            batch_bytes,
+            numbers: AtomicU64::new(1),
+            throttled: Arc::default(),
+            open: Mutex::default(),
+        }
+    }
+
+    /// A number that rises while a quota holds the producer back.
+    pub(crate) fn times_throttled(&self) -> u64 {
+        self.throttled.load(Ordering::Relaxed)
     }
 
     /// The next request id, unique in this producer.
@@ -180,6 +193,7 @@ impl Links {
                     connection,
                     waiting,
                     name: node.name.clone(),
+                    throttled: Arc::clone(&self.throttled),
                 };
                 tokio::spawn(reader.run(response.into_inner()));
                 return Ok(link);
@@ -286,12 +300,14 @@ struct Reader {
     connection: Connection,
     waiting: Arc<Mutex<Waiting>>,
     name: String,
+    throttled: Arc<AtomicU64>,
 }
 
 impl Reader {
     async fn run(self, mut answers: Streaming<ProduceResponse>) {
         let error = loop {
             match answers.message().await {
+                Ok(Some(response)) if response.throttled => self.note_throttled(),
                 Ok(Some(response)) => self.hand_over(response),
                 Ok(None) => {
                     let message = "the node ended the produce stream";
@@ -305,6 +321,13 @@ impl Reader {
         }
         let node = error.node.clone().unwrap_or_else(|| self.name.clone());
         self.close(Error::new(error.with_node(node)));
+    }
+
+    fn note_throttled(&self) {
+        if !lock(&self.waiting).requests.is_empty() {
+            self.throttled.fetch_add(1, Ordering::Relaxed);
+            crate::quota::warn();
+        }
     }
 
     fn hand_over(&self, mut response: ProduceResponse) {

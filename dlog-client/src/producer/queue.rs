@@ -305,6 +305,15 @@ impl<W> PartitionQueue<W> {
     // ---- Time
     // ---------------------------------------------------------------------------------------------
 
+    /// Gives all records time until `deadline`, because a quota is what holds them back.
+    pub fn wait_until(&mut self, deadline: MonotonicTime) {
+        let flying = self.in_flight_batches.iter_mut().flat_map(|batch| &mut batch.waiters);
+        let queued = self.queue.iter_mut().map(|(given, _)| &mut given.deadline);
+        for own in flying.map(|waiter| &mut waiter.deadline).chain(queued) {
+            *own = deadline.max(*own);
+        }
+    }
+
     fn expire(&mut self, now: MonotonicTime) {
         if let Some(longer) = self.options.stops {
             return self.stop_if_late(now, longer);

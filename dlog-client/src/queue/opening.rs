@@ -14,6 +14,7 @@ pub(super) struct Openers {
 
 impl Openers {
     pub(super) fn new(decryption: Decryption) -> Result<Openers, Error> {
+        decryption.check()?;
         if decryption.has_filter() {
             return Err(invalid(
                 "a queue's workers must get all jobs, so their decryption has no filter",

@@ -17,7 +17,7 @@ const WHAT: &str = "taking jobs";
 impl Queue {
     /// Returns no job only if the leaders of all partitions have none.
     pub(super) async fn take_now(&self, count: u32) -> Result<Vec<TakenJob>, Error> {
-        let deadline = self.client.deadline();
+        let mut deadline = self.client.deadline();
         let mut tries = Tries::new(Retry::Always, random_seed());
         let mut earlier = None;
         loop {
@@ -60,6 +60,7 @@ impl Queue {
             // Locks that nobody has received run out, so the caller has nothing to undo.
             let failure = tries.judge(failure.of_read())?;
             earlier = Some(failure.clone());
+            deadline = self.client.deadline_after(&failure, deadline);
             tries.pause(failure, false, WHAT, deadline).await?;
         }
     }

@@ -7,12 +7,13 @@ use crate::backoff::random_seed;
 use crate::client::{ATTEMPT, Client, Retry};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
+use crate::encryption::Refusals;
 use crate::error::Error;
 use crate::group::reader::{COMMIT_EVERY, lost, own_name};
 use dlog_core::{ErrorCode, MonotonicTime};
 use dlog_protocol::services;
 use dlog_protocol::v1::{
-    CommitPositionsRequest, GroupMembership, GroupPosition, HeartbeatRequest, HeartbeatResponse,
+    CommitPositionsRequest, GroupMembership, HeartbeatRequest, HeartbeatResponse,
 };
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -29,6 +30,7 @@ pub(super) struct Link {
     /// The fields that all its heartbeats share.
     request: HeartbeatRequest,
     member: Mutex<Member>,
+    pub(super) refusals: Refusals,
     /// Unlike other deadlines of this crate, a session runs on while the process is stopped.
     origin: Instant,
     /// Held during a commit, so that an older offset doesn't overtake a newer one.
@@ -75,6 +77,7 @@ impl Link {
             client,
             request,
             member,
+            refusals: Refusals::default(),
             origin: Instant::now(),
             committing,
             commit_now,
@@ -190,6 +193,9 @@ impl Link {
     /// Commits what is done.
     pub(super) async fn commit(&self) -> Result<(), Error> {
         let _alone = self.committing.lock().await;
+        for (topic, partition) in self.refusals.take_new() {
+            self.member().commit_again(&topic, partition);
+        }
         let (sent, offsets) = self.member().commit(self.now()).ok_or_else(removed)?;
         // One call for each topic, since a deleted one fails the whole call.
         for partitions in by_topic(&Vec::from_iter(offsets.keys().cloned())) {
@@ -219,6 +225,7 @@ impl Link {
     ) -> Result<(), Error> {
         // A start that is committed later would replace them.
         self.commit().await?;
+        self.member().staged(offsets);
         let (sent, _) = self.member().commit(self.now()).ok_or_else(removed)?;
         for partitions in by_topic(&Vec::from_iter(offsets.keys().cloned())) {
             match transaction.add_positions(self.commit_request(sent, partitions, offsets)).await {
@@ -235,12 +242,8 @@ impl Link {
         partitions: &[TopicPartition],
         offsets: &Offsets,
     ) -> CommitPositionsRequest {
-        let position = |of: &TopicPartition| GroupPosition {
-            topic: of.topic.to_string(),
-            partition: of.partition,
-            offset: offsets[of].0,
-            metadata: String::new(),
-        };
+        let position =
+            |of: &TopicPartition| self.refusals.position(&of.topic, of.partition, offsets[of]);
         CommitPositionsRequest {
             group: self.request.group.clone(),
             membership: Some(GroupMembership {

@@ -36,6 +36,8 @@ struct Owned {
     stage: Stage,
     /// The offset after the records that are done, until it is committed.
     uncommitted: Option<Offset>,
+    /// The last offset that this member has committed.
+    committed: Option<Offset>,
 }
 
 /// What the consumer has to do.
@@ -146,7 +148,9 @@ impl Member {
             is_kept || owned.has_started()
         });
         self.owned.extend(
-            given.into_iter().map(|new| (new, Owned { stage: Stage::Granted, uncommitted: None })),
+            given.into_iter().map(|new| {
+                (new, Owned { stage: Stage::Granted, uncommitted: None, committed: None })
+            }),
         );
     }
 
@@ -213,7 +217,7 @@ impl Member {
 
     /// Returns whether the partition may be read. `first` is a start that is to be committed.
     pub fn start(&mut self, grant: u64, partition: &TopicPartition, first: Option<Offset>) -> bool {
-        let owned = Owned { stage: Stage::Reading, uncommitted: first };
+        let owned = Owned { stage: Stage::Reading, uncommitted: first, committed: None };
         self.is_starting(grant, partition) && self.owned.insert(partition.clone(), owned).is_some()
     }
 
@@ -221,6 +225,14 @@ impl Member {
     pub fn done(&mut self, partition: &TopicPartition, next: Offset) {
         if let Some(owned) = self.owned.get_mut(partition) {
             owned.uncommitted = Some(next);
+        }
+    }
+
+    /// Lets the next commit include a partition whose offset hasn't changed.
+    pub(super) fn commit_again(&mut self, topic: &str, partition: u32) {
+        let is_named = |it: &TopicPartition| it.partition == partition && *it.topic == *topic;
+        if let Some((_, owned)) = self.owned.iter_mut().find(|(it, _)| is_named(it)) {
+            owned.uncommitted = owned.uncommitted.or(owned.committed);
         }
     }
 
@@ -245,6 +257,13 @@ impl Member {
         owned.map(|owned| owned.uncommitted = Some(next)).is_some()
     }
 
+    /// Notes that a transaction may move these offsets, so that no older one is committed again.
+    pub(super) fn staged(&mut self, offsets: &Offsets) {
+        for (_, owned) in self.owned.iter_mut().filter(|(it, _)| offsets.contains_key(it)) {
+            owned.committed = None;
+        }
+    }
+
     /// Returns the partitions that are being read, and starts them again.
     pub(super) fn rewind(&mut self) -> Vec<TopicPartition> {
         self.has_changes = true;
@@ -267,9 +286,10 @@ impl Member {
     pub fn committed(&mut self, sent: Sent, offsets: &Offsets) -> bool {
         let before = self.owned.len();
         self.owned.retain(|partition, owned| {
-            owned
-                .uncommitted
-                .take_if(|next| sent.losses == self.losses && offsets.get(partition) == Some(next));
+            let is_sent = |next: &mut Offset| {
+                sent.losses == self.losses && offsets.get(partition) == Some(next)
+            };
+            owned.committed = owned.uncommitted.take_if(is_sent).or(owned.committed);
             owned.stage != Stage::Releasing || owned.uncommitted.is_some()
         });
         self.owned.len() < before

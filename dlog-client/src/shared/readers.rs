@@ -6,7 +6,7 @@ use crate::client::Client;
 use crate::consumer::range::Range;
 use crate::consumer::reader::{Chunk, Outages, Reader};
 use crate::consumer::{CHUNKS_AHEAD, ConsumerOptions, PARTITIONS_AHEAD};
-use crate::encryption::{Decryption, Opener};
+use crate::encryption::{Decryption, Opener, Refusals};
 use crate::error::Error;
 use crate::messages::Read;
 use crate::metadata::Topic;
@@ -22,6 +22,7 @@ pub(super) struct Readers {
     client: Client,
     options: Arc<ConsumerOptions>,
     pub(super) decryption: Option<Decryption>,
+    refusals: Refusals,
     pub(super) warnings: Vec<String>,
     outages: Outages,
     ahead: Arc<Semaphore>,
@@ -58,7 +59,11 @@ impl Drop for Task {
 }
 
 impl Readers {
-    pub(super) fn new(client: Client, options: Arc<ConsumerOptions>) -> Readers {
+    pub(super) fn new(
+        client: Client,
+        options: Arc<ConsumerOptions>,
+        refusals: Refusals,
+    ) -> Readers {
         let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
         let ahead = Arc::new(Semaphore::new(PARTITIONS_AHEAD));
         let (decryption, warnings, current, running, started, paused) = Default::default();
@@ -66,6 +71,7 @@ impl Readers {
             client,
             options,
             decryption,
+            refusals,
             warnings,
             outages: Outages::default(),
             ahead,
@@ -85,9 +91,10 @@ impl Readers {
     pub(super) fn start(&mut self, Beginning { partition, topic, range, .. }: Beginning) {
         let mut opener =
             self.decryption.clone().map(|keys| Box::new(Opener::new(keys, &partition.topic)));
-        opener
-            .iter_mut()
-            .for_each(|opener| opener.goes_on_at(partition.partition, range.position.next));
+        if let Some(opener) = &mut opener {
+            opener.join(&self.refusals);
+            opener.goes_on_at(partition.partition, range.position.next);
+        }
         self.run(Running { partition, topic, range, opener, task: None });
     }
 

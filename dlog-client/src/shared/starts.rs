@@ -7,6 +7,7 @@ use crate::connection::Connection;
 use crate::consumer::range::{self, Range, Wanted};
 use crate::consumer::{ConsumerOptions, Start};
 use crate::deadline::Deadline;
+use crate::encryption::Refusals;
 use crate::error::Error;
 use crate::group::skipped;
 use crate::metadata::Topic;
@@ -24,6 +25,7 @@ pub(super) struct Starts {
     pub(super) options: Arc<ConsumerOptions>,
     /// The partition counts of the topics when the consumer began.
     pub(super) existing: BTreeMap<TopicId, u32>,
+    pub(super) refusals: Refusals,
 }
 
 /// Where one partition begins.
@@ -50,6 +52,7 @@ impl Starts {
         let id = partitions[0].topic_id;
         let FetchPositionsResponse { positions, unstable } =
             self.fetch(partitions, deadline).await?;
+        self.refusals.load(&positions);
         let starts =
             BTreeMap::from_iter(positions.iter().map(|at| (at.partition, Offset(at.offset))));
         let topic = self.topic_of(&partitions[0], deadline).await?;

@@ -86,7 +86,7 @@ impl Admin {
         partition: u32,
         end: Offset,
         batch: Bytes,
-    ) -> Result<Result<Offset, Conflict>, Error> {
+    ) -> Result<Result<v1::ProduceOnceResponse, Conflict>, Error> {
         let client = &self.client;
         let deadline = self.client.deadline();
         let topic = client.topic(&topic_name(name)?, false, deadline).await?;
@@ -137,6 +137,7 @@ impl Client {
                     }
                     answer => answer?,
                 };
+            let result = result.map(|appended| Offset(appended.base_offset));
             if result.is_ok() {
                 sequence.base_sequence =
                     ProducerSequence::advance(sequence.base_sequence, records.len() as u32);
@@ -158,7 +159,7 @@ impl Client {
         condition: Condition,
         batch: Bytes,
         deadline: Deadline,
-    ) -> Result<(Result<Offset, Conflict>, bool), Error> {
+    ) -> Result<(Result<v1::ProduceOnceResponse, Conflict>, bool), Error> {
         let topic_selector = selector(topic);
         let batch = Some(batch);
         let write = v1::ProduceOnceRequest {
@@ -186,6 +187,6 @@ impl Client {
         let (answer, is_retry) =
             self.ask_partition(topic, target, "writing to", deadline, call).await?;
         let conflict = Conflict { revision: answer.revision.map(Offset), end: Offset(answer.end) };
-        Ok((answer.appended.map(|appended| Offset(appended.base_offset)).ok_or(conflict), is_retry))
+        Ok((answer.appended.ok_or(conflict), is_retry))
     }
 }

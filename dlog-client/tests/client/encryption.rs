@@ -48,7 +48,7 @@ impl Setup {
     async fn consumer(&self, options: ConsumerOptions) -> Consumer {
         let consumer = self.fake.client().await.consumer(options).await.expect("the topic exists");
         consumer
-            .decrypting(Decryption::with([self.key.clone()]).expect("a key"))
+            .decrypting(Decryption::with([self.key.clone()]).expect("a key").any_producer())
             .expect("it gets all")
     }
 
@@ -206,7 +206,7 @@ async fn a_consumer_ends_at_a_bad_record_and_stays_there() {
     let selective = setup.fake.client().await.with_selection(Selection::default().without_values());
     let consumer = selective.consumer(reading()).await.expect("the topic exists");
     let refused = consumer
-        .decrypting(Decryption::with([setup.key]).expect("a key"))
+        .decrypting(Decryption::with([setup.key]).expect("a key").any_producer())
         .expect_err("it gets no values");
     assert_eq!(refused.code(), ErrorCode::InvalidArgument);
 }

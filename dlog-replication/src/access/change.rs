@@ -42,6 +42,12 @@ pub struct ChangeAccess {
     /// New grants. One that exists is no error.
     #[prost(message, repeated, tag = "5")]
     pub create_grants: Vec<Grant>,
+    /// Users that leave [`Access::certificate_users`]. This field and the next need level 11.
+    #[prost(string, repeated, tag = "14")]
+    pub forbid_certificates: Vec<String>,
+    /// Users that join them.
+    #[prost(string, repeated, tag = "15")]
+    pub allow_certificates: Vec<String>,
     #[prost(message, repeated, tag = "6")]
     pub end_tokens: Vec<EndToken>,
     #[prost(message, repeated, tag = "7")]
@@ -60,6 +66,10 @@ const LATER_SIGNS: [char; 2] = ['.', '@'];
 const EARLIER_NAME_BYTES_MAX: usize = 64;
 
 impl ChangeAccess {
+    pub(crate) fn names_certificate_users(&self) -> bool {
+        self.forbid_certificates.len() + self.allow_certificates.len() > 0
+    }
+
     pub(crate) fn needs_level_of_free_names(&self) -> bool {
         let is_free = |name: &String| {
             check_user_name(name, LEVEL_OF_FREE_NAMES).is_ok()
@@ -162,6 +172,8 @@ impl Access {
         change.set_quotas.iter().try_for_each(|quota| draft.set_quota(quota))?;
         change.revoke_grants.iter().try_for_each(|grant| draft.revoke_grant(grant))?;
         change.create_grants.iter().try_for_each(|grant| draft.create_grant(grant))?;
+        change.forbid_certificates.iter().try_for_each(|name| draft.forbid_certificates(name))?;
+        change.allow_certificates.iter().try_for_each(|name| draft.allow_certificates(name))?;
         change.end_tokens.iter().try_for_each(|end| draft.end_token(end))?;
         change.create_tokens.iter().try_for_each(|token| draft.create_token(token))?;
         change
@@ -205,7 +217,8 @@ struct Draft {
 
 impl Draft {
     fn delete_user(&mut self, name: &str) -> Result<(), Rejection> {
-        self.access.users.remove(name).ok_or_else(|| unknown_user(name))?;
+        self.forbid_certificates(name)?;
+        self.access.users.remove(name);
         self.changes.delete(AccessKey::User(name.to_owned()));
         for (id, _) in self.access.tokens.extract_if(.., |_, token| token.user == name) {
             self.changes.delete(AccessKey::Token(id));
@@ -301,6 +314,26 @@ impl Draft {
     fn create_grant(&mut self, grant: &Grant) -> Result<(), Rejection> {
         if self.rights_for(grant)?.insert(grant) {
             self.changes.put(AccessKey::Grant(grant.clone()), &());
+        }
+        Ok(())
+    }
+
+    fn forbid_certificates(&mut self, name: &str) -> Result<(), Rejection> {
+        if !self.access.has_user(name) {
+            return Err(unknown_user(name));
+        }
+        if self.access.certificate_users.remove(name) {
+            self.changes.delete(AccessKey::CertificateUser(name.to_owned()));
+        }
+        Ok(())
+    }
+
+    fn allow_certificates(&mut self, name: &str) -> Result<(), Rejection> {
+        if !self.access.has_user(name) {
+            return Err(unknown_user(name));
+        }
+        if self.access.certificate_users.insert(name.to_owned()) {
+            self.changes.put(AccessKey::CertificateUser(name.to_owned()), &());
         }
         Ok(())
     }

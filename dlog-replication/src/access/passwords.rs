@@ -38,7 +38,14 @@ pub struct Password {
     #[prost(message, required, tag = "5")]
     pub server_key: Secret,
     /// [`Access::version`](super::Access::version) before it was first set. A replacement keeps
-    /// this, and so its connections; a deletion doesn't.
+    /// this; a deletion doesn't.
     #[prost(uint64, tag = "6")]
     pub since: u64,
+}
+
+impl Password {
+    /// Whether both are the same hash. One password has another hash with each salt.
+    pub fn has_hash_of(&self, other: &Password) -> bool {
+        Password { since: other.since, ..self.clone() } == *other
+    }
 }

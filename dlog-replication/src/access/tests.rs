@@ -16,9 +16,12 @@ struct Stored {
 
 impl Stored {
     fn apply_as(&mut self, id: u64, change: ChangeAccess) -> Result<(), String> {
+        self.apply_body(id, CommandBody::ChangeAccess(change))
+    }
+
+    fn apply_body(&mut self, id: u64, body: CommandBody) -> Result<(), String> {
         let audit = Some(AuditEntry { user: "ada".into(), ..AuditEntry::default() });
-        let command =
-            Command { id: CommandId(id.into()), body: CommandBody::ChangeAccess(change), audit };
+        let command = Command { id: CommandId(id.into()), body, audit };
         let applied = self.catalogue.apply(self.catalogue.applied().next(), &command.encode());
         for change in applied.changes {
             match change.value {
@@ -298,4 +301,27 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn level_11_allows_certificates_for_those_with_a_role_and_no_other_login() {
+    let mut stored = Stored::default();
+    stored.apply(shop()).expect("valid");
+    let admin = |user| Grant::new(user, Operation::All, Resource::Cluster, "");
+    let change = ChangeAccess {
+        create_users: vec!["ops".into(), "plain".into()],
+        create_grants: vec![admin("ops"), admin("shop")],
+        ..ChangeAccess::default()
+    };
+    stored.apply(change).expect("valid");
+    let raise = CommandBody::RaiseLevel(crate::RaiseLevel { level: 11 });
+    stored.apply_body(99, raise).expect("valid");
+    assert_eq!(Vec::from_iter(stored.catalogue.access().certificate_users()), ["ops"]);
+    assert_eq!(stored.catalogue.access().role_holders_by_login().1, ["shop"]);
+    stored.assert_loads();
+
+    let delete = ChangeAccess { delete_users: vec!["ops".into()], ..ChangeAccess::default() };
+    stored.apply(delete).expect("valid");
+    assert!(stored.catalogue.access().certificate_users().is_empty());
+    stored.assert_loads();
 }

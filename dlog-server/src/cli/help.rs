@@ -104,7 +104,7 @@ mod tests {
         let general = flags.filter(|flag| !flag.is_hide_set() && flag.get_help_heading().is_none());
         assert_eq!(
             Vec::from_iter(general.filter_map(Arg::get_long)),
-            ["dev", "dev-users", "name", "config"]
+            ["dev", "dev-users", "dev-listen", "name", "config"]
         );
     }
 }

@@ -25,6 +25,7 @@ use dlog_node::base::errors::shutting_down;
 use dlog_protocol::ConsumeInput;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
+use futures_util::FutureExt;
 use outgoing::Outgoing;
 use std::sync::Arc;
 use std::time::Duration;
@@ -211,13 +212,15 @@ impl Consumer {
                 Step::End => return Ok(()),
                 Step::Read => {
                     let chunk = self.read(next, until, is_cached, answers).await?;
+                    let (chunk, throttled) = self.throttle(chunk, next, answers).await?;
                     let Chunk { read, mut memory, is_filtered, scanned_bytes, scanned_timestamp } =
-                        self.throttle(chunk, next, answers).await?;
+                        chunk;
                     self.reader.count_sent(&read.batches, next, &self.context.metrics().consumed);
                     (next, is_cached) = (read.next, read.from_cache);
                     outgoing.note_scan(scanned_bytes, scanned_timestamp);
                     let answer = ConsumeResponse {
                         filtered: is_filtered,
+                        throttled,
                         ..self.answer(read.batches, next)
                     };
                     if reads_to_the_end {
@@ -308,18 +311,30 @@ impl Consumer {
     }
 
     /// Waits until the caller's quota allows a chunk that was read at `from`. If that takes long,
-    /// the chunk is dropped and read again, so that it takes no memory meanwhile.
-    async fn throttle(&self, chunk: Chunk, from: Offset, answers: &Sender) -> Result<Chunk, Ended> {
+    /// the chunk is dropped and read again, so that it takes no memory meanwhile. Also returns
+    /// whether it has waited.
+    async fn throttle(
+        &self,
+        chunk: Chunk,
+        from: Offset,
+        answers: &Sender,
+    ) -> Result<(Chunk, bool), Ended> {
         let bytes = chunk.charged_bytes();
         let end = chunk.read.next;
         let mut allowed = std::pin::pin!(self.caller.throttle(Direction::Consume, bytes));
-        if tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_ok() {
-            return Ok(chunk);
+        if allowed.as_mut().now_or_never().is_some() {
+            return Ok((chunk, false));
         }
-        drop(chunk);
-        self.send_marks(self.answer(Vec::new(), from), answers).await?;
-        self.alive(allowed, from, answers).await?;
-        self.read(from, Some(end), false, answers).await
+        let mut kept = Some(chunk);
+        while tokio::time::timeout(SILENCE_MAX, &mut allowed).await.is_err() {
+            kept = None;
+            let marks = ConsumeResponse { throttled: true, ..self.answer(Vec::new(), from) };
+            self.send_marks(marks, answers).await?;
+        }
+        match kept {
+            Some(chunk) => Ok((chunk, true)),
+            None => Ok((self.read(from, Some(end), false, answers).await?, true)),
+        }
     }
 
     fn answer(&self, batches: Vec<Bytes>, next: Offset) -> ConsumeResponse {

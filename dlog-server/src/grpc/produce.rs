@@ -10,6 +10,7 @@
 pub mod answer_order;
 mod once;
 mod receiving;
+mod throttling;
 
 use dlog_node::api::successor;
 pub use once::{append_if, once};
@@ -24,12 +25,13 @@ use dlog_core::{BatchHeader, LogId, PartitionIndex};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::append::{Acked, AppendError, Submission, submit};
 use dlog_node::api::{NodeContext, lookup};
-use dlog_node::auth::{Caller, Direction};
+use dlog_node::auth::Caller;
 use dlog_node::base::errors::{invalid_argument, no_memory, shutting_down};
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse, TopicSelector};
 use dlog_protocol::{ProduceInput, TopicRef};
 use receiving::Next;
 use std::sync::Arc;
+use throttling::Throttling;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::Status;
@@ -59,11 +61,9 @@ async fn run(
 ) {
     let mut answer_order = AnswerOrder::new(answers.clone());
     let mut logged_out = std::pin::pin!(caller.loses(None));
+    let mut throttling = Throttling::default();
     let end = loop {
-        let reading = async {
-            caller.throttle(Direction::Produce, 0).await;
-            receiving::next(&service.context, &mut requests, &answers).await
-        };
+        let reading = throttling.next(&service.context, &caller, &mut requests, &answers);
         let next = tokio::select! {
             biased;
             () = answers.closed() => return,
@@ -188,6 +188,7 @@ fn acked_response(request_id: u64, acked: &Acked) -> ProduceResponse {
         request_id,
         base_offset: acked.base_offset.0,
         last_offset: acked.last_offset.0,
+        throttled: false,
         high_watermark: Some(acked.high_watermark.0),
         duplicate: acked.duplicate,
         error: None,

@@ -48,6 +48,9 @@ pub struct ServeArgs {
     /// NAME:PASSWORD,… Kafka's clients log in by PLAIN or SCRAM, also without TLS
     #[arg(long, env = "DLOG_DEV_USERS", value_name = "LIST", hide_env_values = true)]
     pub dev_users: Option<String>,
+    /// With --dev, the default of --listen; the image sets 0.0.0.0:9092 [default: 127.0.0.1:9092]
+    #[arg(long, env = "DLOG_DEV_LISTEN", value_name = "HOST:PORT")]
+    pub dev_listen: Option<String>,
     /// Name of this node, unique in the cluster
     #[arg(long, env = "DLOG_NAME")]
     pub name: Option<String>,

@@ -92,7 +92,9 @@ def arguments() -> argparse.Namespace:
     writing.add_argument("--encrypt-to", action="append", required=True)
     writing.add_argument("--sign-with", type=Path)
     reading.add_argument("--decrypt-with", type=Path, action="append", required=True)
-    reading.add_argument("--trust", action="append")
+    producers = reading.add_mutually_exclusive_group(required=True)
+    producers.add_argument("--trust", action="append")
+    producers.add_argument("--any-producer", action="store_true")
     reading.add_argument("--allow-gaps", action="store_true")
     return parser.parse_args()
 

@@ -36,7 +36,8 @@ pub fn subscription(mut metadata: &[u8]) -> Option<Subscribed> {
     let version = rest.try_get_i16().ok()?;
     let topics = list(rest, name)?;
     user_data(rest)?;
-    let owned = if version >= 1 { partitions(rest)? } else { Vec::new() };
+    // kafka-go says version 1, and leaves that version's field out.
+    let owned = if version >= 1 && !rest.is_empty() { partitions(rest)? } else { Vec::new() };
     let generation = if version >= 2 { rest.try_get_i32().ok()? } else { -1 };
     Some(Subscribed { topics, owned, generation })
 }

@@ -145,7 +145,7 @@ fn change_of(
             change.delete_passwords.push(v1::Password {
                 user: name.user,
                 mechanism: name.mechanism,
-                iterations: 0,
+                ..v1::Password::default()
             });
         } else {
             return Err(refusal(

@@ -60,6 +60,8 @@ enum Mode {
 struct Rules {
     mode: Mode,
     access: Arc<Access>,
+    /// The catalogue's level.
+    level: u32,
     /// Whether the node has applied the registration of this start, and so every revocation from
     /// before it.
     is_current: bool,
@@ -112,6 +114,7 @@ impl Auth {
         let rules = Rules {
             mode: if certificates.is_some() { Mode::Unknown } else { Mode::Open },
             access: Arc::default(),
+            level: 0,
             is_current: false,
             certificates: certificates.map(Arc::new),
             ca_changes: 0,

@@ -125,6 +125,7 @@ impl Starting {
         let Starting { config, metrics, readiness, auth, clock, lock } = self;
         let disk = open_disk(&config)?;
         let formation = Formation::begin(&config, &disk)?;
+        crate::base::permissions::close_to_others(&config);
         let formed = Arc::new(OnceLock::new());
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
@@ -409,7 +410,7 @@ fn open_disk(config: &NodeConfig) -> anyhow::Result<OsDisk> {
 /// Creates and locks the data directory, and the journals' folder.
 fn prepare(config: &NodeConfig) -> anyhow::Result<Vec<DirectoryLock>> {
     handles::warn_if_few(config.file_handles, &config.handles()?);
-    // Only the owner may read the records. An existing directory keeps its mode.
+    dlog_store::privacy::close_new_files();
     std::fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -116,17 +116,7 @@ impl Cloud {
     }
 
     pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        match within(0, self.client.delete(&self.path(key))).await? {
-            // Azure reports a missing object inside of a successful answer, which has no status to
-            // explain.
-            Err(object_store::Error::NotFound { .. })
-                if self.bucket.provider == Provider::Azure =>
-            {
-                Ok(())
-            }
-            Err(error) => Err(self.explain(&error).await),
-            Ok(()) => Ok(()),
-        }
+        self.request(0, self.client.delete(&self.path(key))).await
     }
 
     fn path(&self, key: &str) -> Path {
@@ -208,7 +198,11 @@ fn client(bucket: &Bucket) -> object_store::Result<(Box<dyn Client>, TokenCheck)
         Provider::Amazon => {
             build!(AmazonS3Builder::new().with_disable_bulk_delete(true), "bucket", "endpoint")
         }
-        Provider::Google => build!(GoogleCloudStorageBuilder::new(), "bucket", "base_url"),
+        Provider::Google => build!(
+            GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true),
+            "bucket",
+            "base_url"
+        ),
         Provider::Azure => build!(MicrosoftAzureBuilder::new(), "container_name", "endpoint"),
     })
 }

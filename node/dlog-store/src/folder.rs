@@ -7,6 +7,7 @@
 mod tests;
 
 use crate::deadline::within;
+use crate::privacy::{self, FILE_MODE, FOLDER_MODE};
 use crate::store::Listing;
 use bytes::Bytes;
 use dlog_core::TimestampMs;
@@ -15,7 +16,7 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -77,6 +78,17 @@ impl Folder {
         self.run(key, 0, remove).await
     }
 
+    /// The root may be shared with other programs, so only the top folder of `key` is closed in it.
+    pub async fn close_to_others(&self, key: &str) -> Result<(), StoreError> {
+        let close = |root: &Path, key: &Path| {
+            if privacy::close(root)? {
+                return Ok(());
+            }
+            privacy::close_folder(&root.join(key.iter().take(1).collect::<PathBuf>()))
+        };
+        self.run(key, 0, close).await
+    }
+
     /// Runs `work` with the root and the key on a blocking thread.
     async fn run<T: Send + 'static>(
         &self,
@@ -123,7 +135,7 @@ fn write(
     // Other machines write here too, so a process id wouldn't be unique.
     let temporary =
         root.join(&unfinished).join(format!("{:016x}", RandomState::new().hash_one(key)));
-    let mut file = File::create_new(&temporary)?;
+    let mut file = File::options().write(true).create_new(true).mode(FILE_MODE).open(&temporary)?;
     remove_abandoned(&root.join(unfinished), &file);
     let place = || create_folders(root, folder).and_then(|()| rename(&temporary, &root.join(key)));
     // More tries, because deletions may remove the empty folder just before the file arrives.
@@ -142,7 +154,7 @@ fn create_folders(root: &Path, folder: &Path) -> io::Result<()> {
     let mut path = root.to_owned();
     for part in folder {
         path.push(part);
-        match fs::create_dir(&path) {
+        match fs::DirBuilder::new().mode(FOLDER_MODE).create(&path) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }

@@ -7,6 +7,7 @@ mod cloud;
 mod deadline;
 mod folder;
 mod location;
+pub mod privacy;
 mod store;
 
 pub use dlog_core::object_store::{Listed, StoreError};

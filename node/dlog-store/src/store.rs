@@ -100,6 +100,13 @@ impl ObjectStore {
         }
     }
 
+    /// Keeps the machine's other users away from all objects in the top folder of `key`. A bucket
+    /// has rules of its own.
+    pub async fn close_to_others(&self, key: &str) -> Result<(), StoreError> {
+        let Backend::Folder(folder) = &*self.backend else { return Ok(()) };
+        folder.close_to_others(key).await
+    }
+
     async fn children(&self, key: &str, after: &str) -> Result<Listing, StoreError> {
         let key = key.trim_end_matches('/');
         let result = match &*self.backend {

@@ -22,9 +22,40 @@ pub enum Output {
     /// The header waits for the first rows, so that a statement that fails early prints nothing.
     Csv {
         header: Vec<u8>,
-        escapes_formulas: bool,
+        escapes: Escapes,
     },
     Parquet(SchemaRef, Box<parquet::Writer>),
+}
+
+/// The texts in CSV that get a `'`, by which a spreadsheet takes them as text.
+#[derive(Clone, Copy)]
+pub enum Escapes {
+    Nothing,
+    Formulas,
+    /// Also those that would become numbers or dates, or lose a `'`.
+    FormulasAndValues,
+}
+
+impl Escapes {
+    fn of(args: &QueryArgs) -> Escapes {
+        match () {
+            () if args.raw => Escapes::Nothing,
+            () if args.escape_formulas => Escapes::FormulasAndValues,
+            () => Escapes::Formulas,
+        }
+    }
+
+    fn include(self, text: &str) -> bool {
+        // Some spreadsheets trim a cell first.
+        let is_formula = || text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r']);
+        match self {
+            Escapes::Nothing => false,
+            Escapes::Formulas => is_formula() && !text.parse().is_ok_and(f64::is_finite),
+            Escapes::FormulasAndValues => {
+                is_formula() || text.starts_with('\'') || looks_like_value(text)
+            }
+        }
+    }
 }
 
 impl Output {
@@ -39,12 +70,13 @@ impl Output {
                 names(&unique).iter().map(serde_json::to_string).collect::<Result<_, _>>()?,
             ),
             Format::Csv => {
+                let escapes = Escapes::of(args);
                 let header = Vec::from_iter(
-                    names(schema).into_iter().map(|name| csv_cell(name, args.escape_formulas)),
+                    names(schema).into_iter().map(|name| csv_cell(name, escapes)),
                 );
                 Output::Csv {
                     header: (header.join(",") + "\n").into(),
-                    escapes_formulas: args.escape_formulas,
+                    escapes,
                 }
             }
             Format::Parquet => Output::Parquet(unique.clone(), Box::new(parquet::writer(unique)?)),
@@ -77,14 +109,15 @@ impl Output {
                     out.extend(b"}\n");
                 }
             }
-            Output::Csv { header, escapes_formulas } => {
+            Output::Csv { header, escapes } => {
                 out = take(header);
                 for row in rows {
                     for (place, cells) in columns.iter().enumerate() {
                         out.extend((place > 0).then_some(b','));
+                        let escapes = if cells.is_text() { *escapes } else { Escapes::Nothing };
                         let text = cells
                             .text(row)?
-                            .map(|text| csv_cell(text, *escapes_formulas && cells.is_text()));
+                            .map(|text| csv_cell(text, escapes));
                         out.extend(text.unwrap_or_default().as_bytes());
                     }
                     out.push(b'\n');
@@ -137,10 +170,8 @@ fn looks_like_value(text: &str) -> bool {
 }
 
 /// An empty text is quoted, which tells it from NULL.
-fn csv_cell(mut text: String, escapes_formulas: bool) -> String {
-    if escapes_formulas
-        && (text.starts_with(['=', '+', '-', '@', '\t', '\r', '\'']) || looks_like_value(&text))
-    {
+fn csv_cell(mut text: String, escapes: Escapes) -> String {
+    if escapes.include(&text) {
         text.insert(0, '\'');
     }
     let needs_quotes = text.is_empty() || text.contains([',', '"', '\r', '\n']);

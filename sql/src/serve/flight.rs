@@ -106,8 +106,8 @@ fn many<T: Send + 'static>(items: impl IntoIterator<Item = T>) -> Response<Many<
     Response::new(stream::iter(Vec::from_iter(items)).map(Ok).boxed())
 }
 
-/// Many clients show no metadata, so warnings also go to the log, at the latest when their call
-/// ends.
+/// Many clients show no metadata, so the log counts the warnings, at the latest when their call
+/// ends. It doesn't get their texts, which quote records.
 #[derive(Default)]
 struct Logged(Warnings);
 
@@ -115,7 +115,10 @@ impl Logged {
     /// The warnings as `app_metadata`, if there are any.
     fn take(&self) -> Option<String> {
         let warnings = self.0.take();
-        warnings.iter().for_each(|text| tracing::warn!("{text}"));
+        if !warnings.is_empty() {
+            let count = warnings.len();
+            tracing::warn!(count, "a statement has warnings, which its client gets in app_metadata");
+        }
         (!warnings.is_empty()).then(|| serde_json::json!({ "warnings": warnings }).to_string())
     }
 }

@@ -89,12 +89,14 @@ fn creates_all_that_is_declared_and_a_second_run_changes_nothing() {
     assert!(!format!("{applied} {entries}").contains("first secret"));
 
     assert_eq!(apply(&cluster, FILE).args(["--dry-run"]).ok().text(), "");
-    apply(&cluster, FILE)
-        .env("SHOP_PASSWORD", "second secret")
-        .ok()
-        .expect_says(&["nothing to change"]);
+    let with = |password: &str| apply(&cluster, FILE).env("SHOP_PASSWORD", password);
+    with("first secret").ok().expect_says(&["nothing to change"]);
+    let planned = with("other secret").args(["--dry-run"]).run();
+    assert_eq!(planned.text().trim(), "user shop: set password", "{planned}");
     assert_eq!(audit(&cluster), entries);
     assert!(logs_in(&cluster, "first secret"));
+    with("other secret").ok().expect_says(&["user shop: set password"]);
+    assert!(logs_in(&cluster, "other secret") && !logs_in(&cluster, "first secret"));
 
     let path = turn.dir().join("users.toml");
     std::fs::write(&path, "[users.shop]\npassword_file = 'password'").expect("a file");
@@ -320,5 +322,24 @@ fn exact_lists_what_the_file_lacks_and_an_export_lacks_nothing() {
     run(&cluster, "queue alter mailer --paused");
     run(&cluster, "apply --export").expect_says(&["queue mailer has share.delivery.pause.enable"]);
     exact(exported.text()).run().expect_code(5);
+    cluster.finish();
+}
+
+#[test]
+fn exports_and_finds_drift_without_logins() {
+    let turn = Turn::take("apply-open");
+    let cluster = Cluster::start(&turn, 1);
+    run(&cluster, "cluster defaults --config compression.type=zstd");
+    run(&cluster, "topic create t");
+    run(&cluster, "topic alter t --config compression.type=");
+    run(&cluster, "queue create q --topic t");
+    run(&cluster, "queue alter q --paused");
+    let export = run(&cluster, "apply --export");
+    assert!(export.text().contains(r#""compression.type" = "producer""#), "{export}");
+    assert!(!export.stderr.contains("users"), "{export}");
+    let exact = |file: &str| apply(&cluster, file).args(["--dry-run", "--exact"]).run();
+    exact(export.text()).expect_code(0);
+    let drift = exact("[topics.t]\n[queues.q]\ntopics = ['t']").expect_code(5);
+    assert_eq!(drift.text(), "topic t: not in the file: compression.type = producer\n");
     cluster.finish();
 }

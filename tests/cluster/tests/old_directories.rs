@@ -251,7 +251,7 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     assert_eq!(fields(&listed, &["id", "state"]), expected["transactions"]);
     let assert_opens = |cluster: &Cluster| {
         let read = cluster
-            .dlog(["consume", "sealed", "--decrypt-with"])
+            .dlog(["consume", "sealed", "--any-producer", "--decrypt-with"])
             .args([dir.join("reader.key")])
             .ok();
         assert_eq!(sha256(read.text()), expected["opened_sealed"]);

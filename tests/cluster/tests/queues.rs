@@ -5,6 +5,7 @@ mod copies;
 mod counted_letters;
 mod dead_jobs;
 mod dead_letters;
+mod default_delays;
 mod delays;
 mod hurried;
 mod lives;

@@ -305,3 +305,31 @@ fn a_committed_offset_stays_valid_when_the_records_of_its_epoch_are_gone() {
     assert_eq!(epoch_end(&cluster.nodes[0], newer), (newer, 15));
     cluster.finish();
 }
+
+#[test]
+fn a_limit_below_the_size_of_a_segment_bounds_a_partition() {
+    const MIB: u64 = 1 << 20;
+    let turn = Turn::take("retention-bound");
+    let cluster = Cluster::start(&turn, 3);
+    let input = format!("{}\n", "x".repeat(1023)).repeat(12 << 10);
+    let await_bound = |topic: &str, limit: u64| {
+        wait::until_ok("the partition is within its bound", wait::LONG, || {
+            let partition = cluster.describe(topic)["partitions"][0].clone();
+            let bytes = partition["bytes"].as_u64().expect("a size");
+            assert!(bytes >= limit, "{partition}");
+            if bytes <= 2 * limit + 2 * MIB { Ok(()) } else { Err(partition.to_string()) }
+        });
+    };
+    cluster.create_topic("bounded", 1, &["--config", "retention.bytes=1MiB"]);
+    cluster.create_topic("lowered", 1, &[]);
+    for topic in ["bounded", "lowered"] {
+        cluster.produce(&format!("{topic} --compression none"), input.clone());
+    }
+    await_bound("bounded", MIB);
+    cluster.dlog("topic alter lowered --config retention.bytes=1MiB --yes".split(' ')).ok();
+    await_bound("lowered", MIB);
+    cluster.wait_in_sync("lowered");
+    let kept = cluster.consume("lowered", None).len();
+    assert!(kept >= 1000, "{kept}");
+    cluster.finish();
+}

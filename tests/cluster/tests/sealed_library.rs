@@ -81,7 +81,7 @@ async fn groups(client: &Client, key: &PrivateKey) -> Result<(), Error> {
     {
         producer.send("t", None, record(value)).await?.await?;
     }
-    let strict = Decryption::with([key.clone()])?;
+    let strict = Decryption::with([key.clone()])?.any_producer();
     assert_eq!(run_group(client, "all", strict.clone()).await?, "a b c d e f plain");
     assert_eq!(
         run_group(client, "all", strict.clone()).await?,

@@ -93,7 +93,7 @@ pub fn request(request_id: u64, name: &str, partition: u32, batch: Bytes) -> v1:
         batch,
         acks: v1::Acks::Quorum.into(),
         timeout_ms: PRODUCE_TIMEOUT_MS,
-        transactional_id: String::new(),
+        ..Default::default()
     }
 }
 

@@ -28,6 +28,9 @@ class Queries(Case):
             self.dlog("sql -o csv --escape-formulas", query)[0],
             'userId,x,ok,at,s,k,b\n1,1.5,true,2013-01-01T10:15:00Z,"\'=a,""b""",\'7,\\xff00\n-2,NaN,,,"",,\\xff00\n',
         )
+        texts = "select '=1+1' as \"@a\", '-5' b, '-1+2' c, -5 d"
+        self.assertEqual(self.dlog("sql -o csv", texts)[0], "'@a,b,c,d\n'=1+1,-5,'-1+2,-5\n")
+        self.assertEqual(self.dlog("sql -o csv --raw", texts)[0], "@a,b,c,d\n=1+1,-5,-1+2,-5\n")
         self.assertEqual(self.rows(query)[1], (-2, None, None, None, "", None, {"base64": "/wA="}))
         file = io.BytesIO(self.dlog("sql -o parquet", query)[0].encode(errors="surrogateescape"))
         self.assertEqual(pyarrow.parquet.ParquetFile(file).read()["userId"].to_pylist(), [1, -2])
@@ -148,6 +151,6 @@ class Queries(Case):
     def test_an_encrypted_topic_needs_its_key(self):
         public = self.dlog("key new reader.key")[0].strip()
         self.topic("sealed", lines({"n": 1}, {"n": 2}), produce=f"--encrypt-to {public}")
-        self.assertEqual(self.rows("select sum(n) from sealed", "--decrypt-with reader.key"), [(3,)])
-        self.assertEqual(self.rows("select n from sealed where _offset = 1", "--decrypt-with reader.key"), [(2,)])
+        self.assertEqual(self.rows("select sum(n) from sealed", "--any-producer --decrypt-with reader.key"), [(3,)])
+        self.assertEqual(self.rows("select n from sealed where _offset = 1", "--any-producer --decrypt-with reader.key"), [(2,)])
         self.assertIn("--decrypt-with", self.failure("select sum(n) from sealed"))

@@ -93,7 +93,11 @@ pub fn formats(training: &mut Training) {
         let key = training.folder.join("reader.key");
         let public = Verb::new("", ["key", "new"]).args([&key]).ok();
         training.produce_flights(&format!("secrets --encrypt-to {}", public.text().trim()));
-        training.command("consume secrets").args(["--decrypt-with"]).args([&key]).ok();
+        training
+            .command("consume secrets")
+            .args(["--any-producer", "--decrypt-with"])
+            .args([&key])
+            .ok();
     });
 }
 

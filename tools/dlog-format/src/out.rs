@@ -2,8 +2,8 @@
 //! with 0. Text for humans is escaped here, so that no name can send commands to a terminal.
 
 use anyhow::Context;
-use dlog_core::text::escape_lines;
-use std::io::{self, Write};
+use dlog_core::text::{escape_json, escape_lines};
+use std::io::{self, IsTerminal, Write};
 
 /// The reader of standard output has gone.
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +51,8 @@ pub fn line(text: &str) -> anyhow::Result<()> {
 /// # Errors
 /// See [`check`].
 pub fn json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    raw(&(serde_json::to_string(value).context("can't write the result as JSON")? + "\n"))
+    let line = serde_json::to_string(value).context("can't write the result as JSON")? + "\n";
+    if io::stdout().is_terminal() { raw(&escape_json(line.as_bytes())) } else { raw(&line) }
 }
 
 /// Prints a line on standard error. If nobody reads it, it is lost.

@@ -120,7 +120,7 @@ function details(record) {
   return h("div.details", {},
     isPlain
       ? h("pre", { tabindex: 0 }, view)
-      : h("p", {}, prose(`The producer has encrypted this record. Read it with \`dlog consume ${topic} --decrypt-with FILE\`.`)),
+      : h("p", {}, prose(`The producer has encrypted this record. Read it with \`dlog consume ${topic} --decrypt-with FILE --trust PUBLIC\`.`)),
     isPlain && isCut && h("p.quiet", {}, `These are the first ${bytes(OPEN_BYTES)} of ${bytes(form.value_bytes)}. The download has all.`),
     failureOf(record) && h("p.bad", {}, visible(`It seems to have a schema, but isn't decoded: ${failureOf(record)}`)),
     h("dl.pairs", {},

@@ -8,6 +8,7 @@ use super::problem::{Extension, Problem, ResultJson};
 use super::response::{HttpResponse, HttpResult};
 use super::routes::{Call, is_outdated, within};
 use bytes::Bytes;
+use dlog_client::v1::ProduceOnceResponse;
 use dlog_client::{Codec, Delivered, Error, Offset, Outcome, Record, Stage, TimestampMs};
 use dlog_core::batch::BatchError;
 use dlog_core::error::{ErrorCode, ErrorDetail};
@@ -20,6 +21,7 @@ use layout::Layout;
 use serde::Serialize;
 use std::time::Duration;
 use tonic::codegen::http::StatusCode;
+use tonic::codegen::http::header::{IF_MATCH, IF_NONE_MATCH};
 use utoipa::ToSchema;
 
 /// The result of each record.
@@ -64,6 +66,11 @@ pub struct ProducerJson {
 #[schema(as = Written)]
 pub struct WrittenJson {
     results: Vec<ResultJson>,
+    /// Whether an earlier request had this producer and sequence. The results are then that
+    /// request's, and nothing was written
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    duplicate: bool,
     /// What looks like a mistake, although the records were written
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -79,6 +86,12 @@ pub async fn producer(call: Call) -> HttpResult {
 
 /// Appends records. It succeeds only if all of them are on the disks of a majority.
 pub async fn records(mut call: Call) -> HttpResult {
+    if [IF_MATCH, IF_NONE_MATCH].iter().any(|name| call.headers.contains_key(name)) {
+        return Err(Problem::invalid(
+            "an append takes no If-Match or If-None-Match: give the parameter if_end, or write a \
+             table's key with PUT /v1/topics/TOPIC/keys/KEY",
+        ));
+    }
     let layout = Layout::of(&call.headers, &mut call.query)?;
     let query = &mut call.query;
     let partition = query.number("partition", 0..=u32::MAX)?;
@@ -158,12 +171,16 @@ async fn append_body(
     let warning = common.timed(call).await?.apply(&mut given);
     if let Some(place) = if_end {
         let sequence = sequence.map(|(_, sequence)| sequence);
-        return answer(&append_if(call, given, place, sequence).await?, warning);
+        let (results, is_duplicate) = append_if(call, given, place, sequence).await?;
+        return answer(&results, is_duplicate, warning);
     }
+    let mut is_duplicate = false;
     let results = match sequence {
         Some((partition, sequence)) if !given.is_empty() => {
             let count = given.len() as u64;
-            let first = append_once(call, given, partition, sequence).await;
+            let appended = append_once(call, given, partition, sequence).await;
+            is_duplicate = appended.as_ref().is_ok_and(|it| it.duplicate);
+            let first = appended.map(|it| it.base_offset);
             (0..count)
                 .map(|number| {
                     first
@@ -174,7 +191,7 @@ async fn append_body(
         }
         _ => append(call, &given).await,
     };
-    answer(&results, warning)
+    answer(&results, is_duplicate, warning)
 }
 
 /// Appends records through the caller's producer, whose own retries create no duplicates.
@@ -211,26 +228,27 @@ async fn is_replaced(call: &Call, old: Option<TopicId>) -> bool {
         && admin.topic_id(call.name()).await.is_ok_and(|new| old.is_some_and(|old| new.0 > old.0))
 }
 
-/// Appends records as one batch that the leader deduplicates. Returns the offset of the first.
+/// Appends records as one batch that the leader deduplicates.
 async fn append_once(
     call: &Call,
     given: Vec<NewRecord>,
     partition: u32,
     sequence: ProducerSequence,
-) -> Result<u64, Problem> {
+) -> Result<ProduceOnceResponse, Problem> {
     let batch = batch_of(given, sequence)?;
     let admin = call.admin();
     let append = call.with_topic(|| admin.append_batch(call.name(), partition, batch.clone()));
-    Ok(within(call.timeout, Outcome::Unknown, append).await?.base_offset)
+    within(call.timeout, Outcome::Unknown, append).await
 }
 
-/// Appends the records as one batch, if the partition ends at this offset.
+/// Appends the records as one batch, if the partition ends at this offset. Also returns whether an
+/// earlier request has done so.
 async fn append_if(
     call: &Call,
     given: Vec<NewRecord>,
     (partition, end): (u32, Offset),
     sequence: Option<ProducerSequence>,
-) -> Result<Results, Problem> {
+) -> Result<(Results, bool), Problem> {
     if given.is_empty() {
         return Err(Problem::invalid("if_end needs at least one record"));
     }
@@ -239,17 +257,21 @@ async fn append_if(
     let append = call.with_topic(|| async {
         match sequence {
             Some(own) => {
-                admin
-                    .append_batch_if(call.name(), partition, end, batch_of(given.clone(), own)?)
-                    .await
+                let batch = batch_of(given.clone(), own)?;
+                let decided = admin.append_batch_if(call.name(), partition, end, batch).await?;
+                Ok(decided.map(|appended| (Offset(appended.base_offset), appended.duplicate)))
             }
-            None => admin.append_if(call.name(), partition, end, records()).await,
+            None => {
+                let decided = admin.append_if(call.name(), partition, end, records()).await?;
+                Ok(decided.map(|first| (first, false)))
+            }
         }
     });
     match within(call.timeout, Outcome::Unknown, append).await? {
-        Ok(first) => Ok((0..given.len() as u64)
-            .map(|at| Ok(Delivered { partition, offset: first.plus(at) }))
-            .collect()),
+        Ok((first, is_duplicate)) => {
+            let delivered = |at| Ok(Delivered { partition, offset: first.plus(at) });
+            Ok(((0..given.len() as u64).map(delivered).collect(), is_duplicate))
+        }
         Err(conflict) => Err(Problem::condition_failed(
             end_conflict_text(conflict.end),
             Extension::End(conflict.end),
@@ -276,10 +298,10 @@ pub fn may_be_written(result: &Result<Delivered, Problem>) -> bool {
     !result.as_ref().is_err_and(|problem| problem.outcome() == Outcome::Rejected)
 }
 
-fn answer(results: &Results, warning: Option<String>) -> HttpResult {
+fn answer(results: &Results, duplicate: bool, warning: Option<String>) -> HttpResult {
     let list = results.iter().map(ResultJson::new).collect();
     match Problem::of_request(results.iter().filter_map(|result| result.as_ref().err())) {
-        None => Ok(HttpResponse::json(&WrittenJson { results: list, warning })),
+        None => Ok(HttpResponse::json(&WrittenJson { results: list, duplicate, warning })),
         Some(problem) => Err(problem
             .after_writing(results.iter().any(may_be_written))
             .with(Extension::Results(list))),
@@ -295,7 +317,7 @@ mod tests {
         let (acked, refused) =
             (Ok(Delivered { partition: 0, offset: Offset(0) }), Err(Problem::unavailable("no")));
         let status = |results: [&Result<Delivered, Problem>; 2]| {
-            answer(&results.map(Clone::clone).into(), None)
+            answer(&results.map(Clone::clone).into(), false, None)
                 .unwrap_or_else(Problem::into_response)
                 .status
         };

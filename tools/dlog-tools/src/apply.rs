@@ -69,7 +69,7 @@ pub struct ApplyArgs {
     /// Allow changes that delete records, add partitions, or cut the delays of jobs short
     #[arg(long, short)]
     yes: bool,
-    /// Also set the passwords of users who have one
+    /// Set the passwords that differ from the file's (the default)
     #[arg(long)]
     reset_passwords: bool,
     #[command(flatten)]
@@ -172,9 +172,7 @@ impl<'a> Plan<'a> {
         let compared = stream::iter(queues).map(|queue| queue.compare(client, Changing(&changing)));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Queue);
         if !declared.users.is_empty() {
-            let options =
-                users::Options { resets_passwords: args.reset_passwords, is_dry_run: args.dry_run };
-            plan.add(users::compare(client, &declared.users, options).await?, Change::User);
+            plan.add(users::compare(client, &declared.users, args.dry_run).await?, Change::User);
         }
         Ok(plan)
     }

@@ -282,7 +282,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
             ))
         };
         let (mut consumer, client, has_doubted) = tokio::select! {
-            consumer = opening => consumer?,
+            consumer = opening => consumer.inspect_err(|error| tell_gap(&args, error))?,
             () = stop.cancelled() => return Ok(Exit::Interrupted),
         };
         consumer.warn();
@@ -410,7 +410,10 @@ mod tests {
             .expect("a key");
         let selection = |line: &[&str]| args(line).reading().expect("good").0;
         assert!(!selection(&["--where", "key=a"]).is_everything());
-        assert!(selection(&["--where", "key=a", "--decrypt-with", &file]).is_everything());
+        assert!(
+            selection(&["--where", "key=a", "--any-producer", "--decrypt-with", &file])
+                .is_everything()
+        );
     }
 
     #[test]

@@ -110,11 +110,14 @@ pub(super) async fn create(
         life_ms: args.expires.map(millis),
         note: args.note.clone().unwrap_or_default(),
     });
-    let servers = if client.server.is_some() || own.servers().is_empty() {
+    let given = if client.server.is_some() || own.servers().is_empty() {
         client.servers()
     } else {
         own.servers().to_vec()
     };
+    // The login must outlast any one node. A given address may also be a load balancer's.
+    let mut servers = client.connect().await?.node_addresses();
+    servers.extend(Vec::from_iter(given.into_iter().filter(|it| !servers.contains(it))));
     let entries = Vec::from_iter(
         [("token", token.reveal())].into_iter().chain(own.root().map(|root| ("root", root))),
     );

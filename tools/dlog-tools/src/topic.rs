@@ -4,6 +4,7 @@ pub(super) mod alter;
 mod compact;
 mod finished;
 pub(super) mod replicas;
+pub(super) mod risks;
 pub(super) mod tables;
 mod trim;
 

@@ -63,6 +63,9 @@ pub(super) struct Permissions {
     /// Cluster-wide role
     #[arg(long, value_enum)]
     pub role: Option<Role>,
+    /// Permission to log in with a certificate of the users' CA, which only a user with a role needs
+    #[arg(long)]
+    pub certificate: bool,
 }
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug)]
@@ -135,6 +138,11 @@ pub(super) fn byte_rate(text: &str) -> Result<u64, String> {
 }
 
 impl Permissions {
+    /// The user, if `--certificate` is given.
+    fn certificate_users(&self, user: &str) -> Vec<String> {
+        Vec::from_iter(self.certificate.then(|| user.to_owned()))
+    }
+
     pub fn grants(&self, user: &str) -> Vec<Grant> {
         let grant = |operation: Operation, resource: Resource, pattern: &str| Grant {
             user: user.to_owned(),
@@ -173,13 +181,14 @@ impl Permissions {
 
 impl GrantArgs {
     fn grants(&self) -> anyhow::Result<Vec<Grant>> {
-        let grants = Some(self.permissions.grants(&self.user)).filter(|grants| !grants.is_empty());
-        grants.ok_or_else(|| {
-            ExitError::usage(
+        let grants = self.permissions.grants(&self.user);
+        if grants.is_empty() && !self.permissions.certificate {
+            return Err(ExitError::usage(
                 "specify a permission: --read, --write, --admin, --group, --group-admin, \
-                 --transactional-id or --role",
-            )
-        })
+                 --transactional-id, --role or --certificate",
+            ));
+        }
+        Ok(grants)
     }
 }
 
@@ -194,6 +203,7 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
             let change = ChangeAccessRequest {
                 create_users: vec![token.user.clone()],
                 create_grants: permissions.grants(&token.user),
+                allow_certificates: permissions.certificate_users(&token.user),
                 ..none
             };
             if !no_token {
@@ -202,10 +212,18 @@ pub fn run(command: UserCommand) -> anyhow::Result<Exit> {
             (change, token.change)
         }
         UserCommand::Grant(args) => {
-            (ChangeAccessRequest { create_grants: args.grants()?, ..none }, args.change)
+            let allow_certificates = args.permissions.certificate_users(&args.user);
+            (
+                ChangeAccessRequest { create_grants: args.grants()?, allow_certificates, ..none },
+                args.change,
+            )
         }
         UserCommand::Revoke(args) => {
-            (ChangeAccessRequest { revoke_grants: args.grants()?, ..none }, args.change)
+            let forbid_certificates = args.permissions.certificate_users(&args.user);
+            (
+                ChangeAccessRequest { revoke_grants: args.grants()?, forbid_certificates, ..none },
+                args.change,
+            )
         }
         UserCommand::Quota(QuotaArgs { user, produce, consume, change }) => (
             ChangeAccessRequest { set_quotas: vec![Quota { user, produce, consume }], ..none },

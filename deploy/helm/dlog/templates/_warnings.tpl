@@ -4,13 +4,14 @@
 {{- $_ := set $known "" `image imagePullSecrets replicas removePods initialNodes maintenance insecure tls listeners
 apply admin sql settings podSettings extraEnv tier serviceAccountName listenAddress persistence resources antiAffinity
 spreadOverZones rackFromZone nodeSelector tolerations priorityClassName podAnnotations podLabels podSecurityContext
-containerSecurityContext updateStrategy minReadySeconds terminationGracePeriodSeconds global enabled` -}}
+containerSecurityContext updateStrategy minReadySeconds terminationGracePeriodSeconds networkPolicy global enabled` -}}
 {{- $_ := set $known "image." "repository tag pullPolicy" -}}
 {{- $_ := set $known "tls." "secretPrefix publicSecret usersCaSecret" -}}
 {{- $_ := set $known "admin." "enabled loginSecret backupClaim" -}}
 {{- $_ := set $known "sql." "enabled replicas tlsSecret args resources tempSize" -}}
 {{- $_ := set $known "persistence." "size storageClass journalSize journalStorageClass" -}}
 {{- $_ := set $known "antiAffinity." "required topologyKey" -}}
+{{- $_ := set $known "networkPolicy." "enabled metricsFrom" -}}
 {{- $unknown := list -}}
 {{- range $prefix, $words := $known -}}
 {{- $given := ternary $.Values (get $.Values (trimSuffix "." $prefix)) (empty $prefix) -}}

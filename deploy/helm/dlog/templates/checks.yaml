@@ -8,6 +8,7 @@
 {{- $_ := set $switches "sql.enabled" (.Values.sql).enabled }}
 {{- $_ := set $switches "antiAffinity.required" (.Values.antiAffinity).required }}
 {{- $_ := set $switches "apply.confirm" (.Values.apply).confirm }}
+{{- $_ := set $switches "networkPolicy.enabled" (.Values.networkPolicy).enabled }}
 {{- range $key, $value := $switches }}
 {{- if and $value (not (has (toString $value | lower) (list "true" "yes" "on" "1"))) }}
 {{- $problem := printf "%s is %s, but must be true or false, without quotes" $key (toJson $value) }}

@@ -16,7 +16,7 @@ use tonic::Status;
 const QUEUED_WITHOUT_MEMORY: Duration = Duration::from_millis(100);
 
 /// The queue of a stream's answers.
-type Answers = mpsc::Sender<Result<ProduceResponse, Status>>;
+pub type Answers = mpsc::Sender<Result<ProduceResponse, Status>>;
 
 pub struct Next {
     /// Its memory stays reserved until the batch is dropped, which the shard does when it has made

@@ -31,7 +31,8 @@ impl ServeArgs {
         self.name.get_or_insert_with(|| "n1".into());
         self.data_dir.get_or_insert_with(|| "dlog-data".into());
         self.cluster_name.get_or_insert_with(|| "dev".into());
-        self.listen.get_or_insert_with(|| vec![DEV_LISTEN.into()]);
+        let listen = self.dev_listen.as_deref().unwrap_or(DEV_LISTEN);
+        self.listen.get_or_insert_with(|| vec![listen.to_owned()]);
         self.peer_listen = self.peer_listen.take().or_else(|| other_than_taken(PEER_LISTEN));
         self.ops_listen = self.ops_listen.take().or_else(|| other_than_taken(OPS_LISTEN));
         self.shards.get_or_insert(1);

@@ -62,6 +62,7 @@ impl ServeArgs {
         let merged = ServeArgs {
             dev: self.dev.or(file.dev),
             dev_users: self.dev_users.or(file.dev_users),
+            dev_listen: self.dev_listen.or(file.dev_listen),
             create_topics: self.create_topics.or(file.create_topics),
             topic_defaults: self.topic_defaults.or(file.topic_defaults),
             name: self.name.or(file.name),
@@ -246,7 +247,7 @@ mod tests {
             ("listne = 'a:1'", "there is no setting listne; did you mean listen?"),
             (
                 "nonsense = 1",
-                "there is no setting nonsense; valid settings are dev, dev_users, name, data_dir",
+                "there is no setting nonsense; valid settings are dev, dev_users, dev_listen, name, data_dir",
             ),
             ("config = 'x'", "there is no setting config"),
             ("shards = 99", "shards is \"99\"; it must be a number from 1 to 64"),

@@ -176,8 +176,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             // Nobody chose the default limit, and the next queue of this name gets its own.
             let settings =
                 [(dlog_core::queue::settings::DELAY_MAX_DEFAULT.to_owned(), None)].into();
-            let chosen =
-                queue.definition.changed(&queue::Configure { settings, ..Default::default() })?;
+            let chosen = queue.definition.changed(&Configure { settings, ..Default::default() })?;
             self.presets.set(name, &chosen, &mut outcome.changes)?;
         } else {
             // A failover in the middle of a step can leave a preset beside its queue.

@@ -51,7 +51,12 @@ pub fn who_am_i(context: &NodeContext, caller: &Caller) -> v1::WhoAmIResponse {
         .map_or("", |(role, _)| role);
     let is_user = !caller.is_anonymous() && caller.fingerprint().is_none();
     let users: &[&str] = if is_user { &[caller.name(), EVERY_USER] } else { &[] };
+    let access = catalogue.access();
+    let is_empty = access.users().next().is_none()
+        && access.grants().next().is_none()
+        && access.quota(EVERY_USER) == Default::default();
     v1::WhoAmIResponse {
+        lacks_users: context.auth.is_open() && is_empty,
         closed: !context.auth.is_open(),
         user: caller.name().to_owned(),
         role: role.to_owned(),
@@ -101,6 +106,7 @@ pub async fn describe_access(context: &Arc<NodeContext>) -> v1::DescribeAccessRe
             .collect(),
         refusals: refusals.collect(),
         passwords: access.passwords().values().map(convert::password_message).collect(),
+        certificate_users: access.certificate_users().iter().cloned().collect(),
     }
 }
 

@@ -211,6 +211,7 @@ impl Caller {
             wait_ms => {
                 let text = format!("{} has used up its quota; retry in {wait_ms} ms", self.name());
                 Err(ErrorDetail::rejected(ErrorCode::Overloaded, Stage::Admission, text)
+                    .with_reason(dlog_core::error::ErrorReason::Quota)
                     .with_retry_after_ms(wait_ms))
             }
         }

@@ -7,10 +7,12 @@ use super::transport::PeerCertificate;
 use super::{Auth, Caller, Mode, Rules, Transport, lock, not_yet, try_again, unauthenticated};
 use crate::base::clock::wall_clock;
 use dlog_core::error::ErrorDetail;
+use dlog_core::text;
 use dlog_protocol::bearer::{Bearer, Jwt};
 use dlog_protocol::token::{NotAToken, Token};
 use dlog_protocol::v1::TokenUse;
-use dlog_replication::access::{ANONYMOUS, Access, PasswordName, TokenInfo};
+use dlog_replication::access::{ANONYMOUS, Access, Password, TokenInfo};
+use dlog_replication::level::LEVEL_OF_CERTIFICATE_USERS;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -24,10 +26,9 @@ pub(super) enum Login {
     Admin(Arc<PeerCertificate>),
     /// The token as it was at the login.
     Token(Arc<TokenInfo>),
-    /// `since` tells the password from one that was set after its deletion.
     Password {
-        name: Arc<PasswordName>,
-        since: u64,
+        /// The password as it was at the login.
+        stored: Arc<Password>,
         /// Whether the password itself came without TLS.
         is_exposed: bool,
     },
@@ -45,7 +46,7 @@ impl Login {
     pub(super) fn user(&self) -> Option<&str> {
         match self {
             Login::Token(token) => Some(&token.user),
-            Login::Password { name, .. } => Some(&name.user),
+            Login::Password { stored, .. } => Some(&stored.name.user),
             Login::AnonymousListener => Some(ANONYMOUS),
             Login::Jwt(claims) => Some(&claims.user),
             Login::Certificate(shown) => shown.user(),
@@ -235,6 +236,22 @@ impl Caller {
         }
     }
 
+    /// Whoever runs the users' CA can put any name into a certificate, also an admin's.
+    fn check_certificate_user(&self, rules: &Rules) -> Result<(), ErrorDetail> {
+        let user = self.login.user().unwrap_or_default();
+        if rules.level < LEVEL_OF_CERTIFICATE_USERS
+            || !rules.access.has_own_role(user)
+            || rules.access.certificate_users().contains(user)
+        {
+            return Ok(());
+        }
+        let allow = text::command("dlog user grant", &[user], "--certificate");
+        Err(self.refuse_login(format!(
+            "the certificate names {user:?}, who has a role and allows no such login; an admin can \
+             allow it: {allow}"
+        )))
+    }
+
     /// Only the log says why a token is refused.
     fn refuse_token(&self, id: &str, why: &str) -> ErrorDetail {
         ErrorDetail { message: invalid_token(id), ..self.refuse_login(format!("token {id} {why}")) }
@@ -276,7 +293,8 @@ impl Caller {
             },
             Login::Certificate(shown) => {
                 shown.check(rules).map_err(|error| self.refuse_login(error.message))?;
-                self.check_user(rules, "certificate").map(|()| Some(shown.until_ms))
+                self.check_user(rules, "certificate")?;
+                self.check_certificate_user(rules).map(|()| Some(shown.until_ms))
             }
             Login::Jwt(claims) => match claims.expires_ms.saturating_add(GRACE_MS) {
                 // Idle connections end so as a rule, which is no refusal for the log and the
@@ -288,16 +306,19 @@ impl Caller {
             },
             Login::AnonymousListener => self.check_anonymous_user(rules).map(|()| None),
             // Whoever has overheard the password could use the role over TLS.
-            Login::Password { name, is_exposed: true, .. } if rules.access.has_role(&name.user) => {
+            Login::Password { stored, is_exposed: true }
+                if rules.access.has_role(&stored.name.user) =>
+            {
                 Err(self.refuse_login(format!(
                     "{} has a role, so PLAIN needs TLS: use SCRAM or SASL_SSL, and change this \
                      password, which others may have read",
-                    name.user
+                    stored.name.user
                 )))
             }
-            Login::Password { name, since, .. } => match rules.access.passwords().get(name) {
-                Some(now) if now.since == *since => Ok(None),
-                _ => Err(self.refuse_login("the password was deleted".to_owned())),
+            Login::Password { stored, .. } => match rules.access.passwords().get(&stored.name) {
+                Some(now) if now == &**stored => Ok(None),
+                Some(_) => Err(self.refuse_login("the password was replaced".to_owned())),
+                None => Err(self.refuse_login("the password was deleted".to_owned())),
             },
             Login::Token(token) => {
                 match rules.access.token(&token.id).filter(|now| now.hash == token.hash) {

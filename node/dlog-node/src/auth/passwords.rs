@@ -52,11 +52,8 @@ fn credential(
     let models = Vec::from_iter(alike.map(|it| (it.iterations, &it.salt.0[..])));
     let decoy = Credential::decoy(mechanism, &access.decoy_key().0, user, &models);
     let name = PasswordName { user: user.to_owned(), mechanism: mechanism.name().to_owned() };
-    let Some(Password { iterations, salt, stored_key, server_key, since, .. }) =
-        access.passwords().get(&name).cloned()
-    else {
-        return (decoy, None);
-    };
+    let Some(stored) = access.passwords().get(&name) else { return (decoy, None) };
+    let Password { iterations, salt, stored_key, server_key, .. } = stored.clone();
     let real = Credential {
         mechanism,
         iterations,
@@ -64,7 +61,7 @@ fn credential(
         stored_key: stored_key.0,
         server_key: server_key.0,
     };
-    (real, Some(Login::Password { name: Arc::new(name), since, is_exposed }))
+    (real, Some(Login::Password { stored: Arc::new(stored.clone()), is_exposed }))
 }
 
 impl Caller {

@@ -24,9 +24,10 @@ impl Auth {
             if mode == Mode::Closed {
                 std::mem::take(&mut rules.while_open).cancel();
             }
-            let before = (rules.mode, rules.is_current, rules.access.version());
+            let before = (rules.mode, rules.is_current, rules.access.version(), rules.level);
+            rules.level = catalogue.level();
             (rules.mode, rules.is_current, rules.access) = (mode, is_current, Arc::clone(access));
-            before != (mode, is_current, access.version())
+            before != (mode, is_current, access.version(), rules.level)
         });
         if has_changed {
             lock(&self.token_uses).retain(|id, _| access.token(id).is_some());

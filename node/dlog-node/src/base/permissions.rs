@@ -1,6 +1,6 @@
-//! Explains a directory that the process may not write to. In a container, people rarely know its
-//! user.
+//! The permissions of a node's directories: the node may write there, and other users can't read.
 
+use crate::base::config::NodeConfig;
 use anyhow::bail;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
@@ -8,7 +8,19 @@ use rustix::process::{getgid, getuid};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+/// Closes the data directory and the journal's folder to other users. Call it once they are known
+/// to be the node's, so that a mistyped path keeps its mode.
+pub(crate) fn close_to_others(config: &NodeConfig) {
+    for dir in std::iter::once(&config.data_dir).chain(&config.journal_dir) {
+        // Some file systems have no modes, and their mount decides who may read.
+        if let Err(error) = dlog_store::privacy::close_folder(dir) {
+            tracing::warn!(%error, "can't take other users' rights from {}", dir.display());
+        }
+    }
+}
+
 /// Checks a directory, or the one in which it would be made. Other failures show when it is used.
+/// The error names the process's user, which people rarely know in a container.
 ///
 /// # Errors
 /// If its permissions keep this process out.

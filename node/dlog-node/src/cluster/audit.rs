@@ -224,6 +224,11 @@ fn access(catalogue: &Catalogue, change: &ChangeAccess) -> String {
     parts.extend(
         change.create_grants.iter().map(|grant| format!("grant {grant} to {}", grant.user)),
     );
+    for (verb, users) in
+        [("forbid", &change.forbid_certificates), ("allow", &change.allow_certificates)]
+    {
+        parts.extend(users.iter().map(|user| format!("{verb} certificates for {user}")));
+    }
     parts.extend(change.end_tokens.iter().map(|end| match end.at_ms {
         Some(at_ms) => {
             format!("revoke token {} as of {}", end.id, crate::base::clock::show_time(at_ms))

@@ -25,7 +25,7 @@ use dlog_consensus::{
 use dlog_core::ErrorDetail;
 use dlog_core::transaction::CheckId;
 use dlog_core::write::{Create, LogPoint};
-use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, Offset, ReplicaId, RequestId, ShardId};
+use dlog_core::{Frame, LogId, LogIndex, MonotonicTime, ReplicaId, RequestId, ShardId};
 use dlog_metrics::Metrics;
 use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, Replicator, SegmentCommand};
 use dlog_storage::log::retention::RetentionLimits;

@@ -172,7 +172,12 @@ impl Remote {
         let id = self.gate().expected();
         let location = self.location.clone();
         let read = move |store: ObjectStore, key: String| async move {
-            match tokio::time::timeout(VERIFY_WITHIN, store.get(&key, None)).await {
+            let found = async {
+                // A mount may come after the start. One that has no modes can't be closed.
+                let _ = store.close_to_others(&key).await;
+                store.get(&key, None).await
+            };
+            match tokio::time::timeout(VERIFY_WITHIN, found).await {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(StoreError::NotFound(_))) if id.is_none() => Ok(()),
                 Ok(Err(StoreError::NotFound(_))) => Err(StoreError::Failed(format!(

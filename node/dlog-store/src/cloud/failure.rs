@@ -10,6 +10,9 @@ use std::error::Error;
 
 /// How `object_store` begins the text for an HTTP status. The type of that error isn't public.
 const STATUS: &str = "Server returned non-2xx status code: ";
+/// The same for a deletion on Azure, whose status is inside of a successful answer. The text ends
+/// with `(code: STATUS)`.
+const AZURE_DELETION: &str = "Bulk delete request failed for key ";
 const TEXT_CHARS_MAX: usize = 200;
 
 pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> StoreError {
@@ -41,6 +44,9 @@ pub(crate) fn explain(error: &object_store::Error, variables: &Variables) -> Sto
                 StoreError::Refused,
                 "check that the KMS key is enabled, and that the credentials may use it",
             )
+        }
+        (409 | 412, _) if answer.is_of_deletion => {
+            (StoreError::Refused, "the object is under a hold or a lease")
         }
         (401 | 403, _) => (
             StoreError::Refused,
@@ -89,11 +95,16 @@ struct Answer {
     status: u16,
     /// As `NoSuchKey`; empty if the body has none.
     code: String,
+    is_of_deletion: bool,
 }
 
 impl Answer {
     fn of(error: &object_store::Error) -> Option<Answer> {
         let text = innermost(error);
+        if text.starts_with(AZURE_DELETION) {
+            let status = text.strip_suffix(')')?.rsplit_once("(code: ")?.1.parse().ok()?;
+            return Some(Answer { status, code: String::new(), is_of_deletion: true });
+        }
         let status = text.strip_prefix(STATUS)?.get(..3)?.parse().ok()?;
         let code = text
             .split_once("<Code>")
@@ -103,6 +114,6 @@ impl Answer {
             code.len() <= TEXT_CHARS_MAX
                 && code.chars().all(|c| c.is_ascii_alphanumeric() || c == '.')
         });
-        Some(Answer { status, code: code.unwrap_or_default().to_owned() })
+        Some(Answer { status, code: code.unwrap_or_default().to_owned(), is_of_deletion: false })
     }
 }

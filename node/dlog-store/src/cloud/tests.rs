@@ -47,7 +47,8 @@ fn server(answers: &[(u16, &str)]) -> (String, JoinHandle<Vec<String>>) {
         let mut head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
         write!(
             socket,
-            "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+            "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-type: multipart/mixed; boundary=b\r\n\
+             content-length: {}\r\n\r\n{body}",
             body.len()
         )
         .expect("sent");
@@ -99,6 +100,30 @@ async fn only_a_missing_object_is_not_found() {
         assert_eq!(store.get("k", Some(10..20)).await.expect("behind the end"), "");
         let request = server.join().expect("no panic").remove(0).replace("%2F", "/");
         assert!(request.starts_with("GET /b/p/k"), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn the_status_of_a_deletion_is_read_in_every_cloud() {
+    for scheme in SCHEMES {
+        let held = if scheme == "az" { 409 } else { 403 };
+        for status in [404, 403, held, 503] {
+            let batch = format!(
+                "--b\r\nContent-Type: application/http\r\nContent-ID: 0\r\n\r\n\
+                 HTTP/1.1 {status} hunter\r\nContent-Length: 0\r\n\r\n--b--\r\n"
+            );
+            let answer = if scheme == "az" { (202, batch.as_str()) } else { (status, "") };
+            let (store, server) = store(scheme, &[answer]);
+            let result = store.delete("k").await;
+            let is_right = match status {
+                404 => result.is_ok(),
+                503 => matches!(result, Err(StoreError::Busy(_))),
+                _ => matches!(result, Err(StoreError::Refused(_))),
+            };
+            assert!(is_right && !format!("{result:?}").contains("hunter"), "{scheme}: {result:?}");
+            let request = server.join().expect("no panic").remove(0);
+            assert_eq!(request.starts_with("DELETE"), scheme != "az", "{request}");
+        }
     }
 }
 

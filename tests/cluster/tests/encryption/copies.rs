@@ -24,7 +24,8 @@ fn write(shell: &Shell, topic: &str) -> Vec<String> {
         .dlog(&format!("{produce} --sign-with ./shop.key"))
         .stdin(String::from_iter((0..9).map(record)))
         .ok();
-    let written = records(shell, &format!("consume {topic} --decrypt-with ./ada.key"));
+    let written =
+        records(shell, &format!("consume {topic} --any-producer --decrypt-with ./ada.key"));
     assert_eq!(written.len(), 9);
     written
 }
@@ -47,7 +48,7 @@ pub fn sealed_records_stay_readable(shell: &Shell) {
 
 pub fn decrypted_records_become_plain(shell: &Shell) {
     let written = write(shell, "opened");
-    let opened = shell.text("consume opened --decrypt-with ./ada.key -f json");
+    let opened = shell.text("consume opened --any-producer --decrypt-with ./ada.key -f json");
     shell.dlog("produce opened-copy --format json --keep-partitions").stdin(opened).ok();
     assert_eq!(records(shell, "consume opened-copy"), written);
     assert!(written.iter().all(|record| record.ends_with(",h=1")), "{written:?}");

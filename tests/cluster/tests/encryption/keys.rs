@@ -67,13 +67,19 @@ fn mistakes_are_usage_errors_that_show_no_secret() {
         ("consume t --allow-gaps", &["--decrypt-with"]),
         ("consume t --skip-unverified", &["--decrypt-with"]),
         ("consume t --from-topic u", &["--decrypt-with"]),
-        ("consume t --decrypt-with ./ada.key --no-values", &["--no-values", "--decrypt-with"]),
-        ("consume t --decrypt-with ./cut.key", &["cut.key", "99 characters"]),
-        ("consume t --decrypt-with ./ada.key ./absent.key", &["absent.key", "can't be read"]),
-        (&format!("consume t --decrypt-with {secret}"), &["the name of a file"]),
+        (
+            "consume t --any-producer --decrypt-with ./ada.key --no-values",
+            &["--no-values", "--decrypt-with"],
+        ),
+        ("consume t --any-producer --decrypt-with ./cut.key", &["cut.key", "99 characters"]),
+        (
+            "consume t --any-producer --decrypt-with ./ada.key ./absent.key",
+            &["absent.key", "can't be read"],
+        ),
+        (&format!("consume t --any-producer --decrypt-with {secret}"), &["the name of a file"]),
         ("consume t --decrypt-with ./ada.key --trust ./empty.pub", &["--trust", "no key in it"]),
         ("consume t --where origin=JFK", &["key^=TEXT", "header.NAME", "value*=TEXT", "/POINTER"]),
-        ("consume t --where /a --decrypt-with ./ada.key", &["/POINTER"]),
+        ("consume t --where /a --any-producer --decrypt-with ./ada.key", &["/POINTER"]),
         (&format!("consume t{conditions}"), &["at most 16"]),
     ] {
         let ran = shell.fails(line, 2, says);

@@ -15,7 +15,10 @@ pub fn a_reader_without_a_key_is_told_once(shell: &Shell) {
         "{ran}"
     );
     assert_eq!(shell.text("consume sealed --no-values -f %S,"), "5,32,33,");
-    assert_eq!(shell.dlog("consume sealed --from 1 --decrypt-with ./ada.key").ok().stderr, "");
+    assert_eq!(
+        shell.dlog("consume sealed --from 1 --any-producer --decrypt-with ./ada.key").ok().stderr,
+        ""
+    );
 }
 
 pub fn a_record_that_fails_ends_the_read_or_is_skipped(shell: &Shell) {
@@ -30,6 +33,7 @@ pub fn a_record_that_fails_ends_the_read_or_is_skipped(shell: &Shell) {
         shell.dlog(&format!("produce mixed {flags}")).stdin(value).ok();
     }
     let read = "consume mixed --decrypt-with ./ada.key";
+    assert_eq!(shell.fails(read, 2, &["--trust", "--any-producer"]).text(), "");
     for (flags, printed, says) in [
         ("--trust ./shop.pub", "signed\n", ["offset 1 of partition 0", "--trust"]),
         (
@@ -37,8 +41,16 @@ pub fn a_record_that_fails_ends_the_read_or_is_skipped(shell: &Shell) {
             "signed\nstranger\n",
             ["offset 2 of partition 0", "isn't signed"],
         ),
-        ("--allow-gaps", "signed\nstranger\nunsigned\n", ["offset 3 of partition 0", "is plain"]),
-        ("--where value*=last", "", ["offset 3 of partition 0", "--skip-unverified"]),
+        (
+            "--any-producer --allow-gaps",
+            "signed\nstranger\nunsigned\n",
+            ["offset 3 of partition 0", "is plain"],
+        ),
+        (
+            "--any-producer --where value*=last",
+            "",
+            ["offset 3 of partition 0", "--skip-unverified"],
+        ),
         // The group commits what it has printed, and not the record that failed.
         (
             "--trust ./shop.pub --group mixed",
@@ -67,7 +79,7 @@ pub fn gaps_and_repeats_are_refused(shell: &Shell) {
         .dlog("produce edited --format json")
         .stdin([0, 2, 3, 3, 1].map(|at| sealed[at]).join("\n"))
         .ok();
-    let read = "consume edited --decrypt-with ./ada.key --from-topic whole";
+    let read = "consume edited --any-producer --decrypt-with ./ada.key --from-topic whole";
     assert_eq!(
         shell.fails(read, 1, &["offset 1 of partition 0", "gap", "--allow-gaps"]).text(),
         "0\n"
@@ -78,4 +90,20 @@ pub fn gaps_and_repeats_are_refused(shell: &Shell) {
     let late =
         shell.fails(&format!("{read} --from 3"), 1, &["offset 4 of partition 0", "out of order"]);
     assert_eq!(late.text(), "3\n");
+
+    // A group's next run has not seen the records that gave the replay away.
+    for group in ["--group alone", "--group shared --share"] {
+        let read = format!("{read} {group}");
+        for (flags, cause, printed) in [
+            ("", "gap", "0\n"),
+            ("", "gap", ""),
+            ("--allow-gaps", "repeated", "2\n3\n"),
+            ("--allow-gaps", "repeated", ""),
+            ("", "repeated", ""),
+        ] {
+            assert_eq!(shell.fails(format!("{read} {flags}").trim(), 1, &[cause]).text(), printed);
+        }
+        let skipped = shell.dlog(&format!("{read} --skip-unverified")).ok();
+        assert!(!skipped.expect_says(&["offset 3 of"]).text().contains('3'));
+    }
 }

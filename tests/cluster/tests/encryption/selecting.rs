@@ -46,7 +46,7 @@ pub fn the_nodes_select(shell: &Shell) {
 
 pub fn a_reader_that_decrypts_selects(shell: &Shell) {
     write(shell, "secrets", "--encrypt-to ./ada.pub");
-    check_conditions(shell, "secrets", "--decrypt-with ./ada.key");
+    check_conditions(shell, "secrets", "--any-producer --decrypt-with ./ada.key");
     assert_eq!(shell.text("consume secrets --where /n>=0"), "", "the nodes see no values");
     shell
         .dlog("consume secrets --where /n>=0")

@@ -80,7 +80,11 @@ fn records_are_verified_after_compaction_tiering_backup_and_restore() {
 
     first.text("topic compact vault --wait");
     assert_verified(&first, &expected);
-    first.fails("consume vault --decrypt-with ./ada.key", 1, &["gap", "--allow-gaps"]);
+    first.fails(
+        "consume vault --any-producer --decrypt-with ./ada.key",
+        1,
+        &["gap", "--allow-gaps"],
+    );
     first.text("cluster backup ./backups/compacted");
 
     tier::create_topic(&clusters[1], "vault", 1, &[]);

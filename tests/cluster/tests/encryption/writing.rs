@@ -97,18 +97,18 @@ pub fn every_listed_reader_can_read(shell: &Shell) {
         shell.dlog(&format!("produce readers --encrypt-to {readers}")).stdin(value).ok();
     }
     assert_eq!(
-        shell.text("consume readers --decrypt-with ./bob.key"),
+        shell.text("consume readers --any-producer --decrypt-with ./bob.key"),
         "file\nwords\nrepeated\nrotated\n"
     );
     let old = shell.fails(
-        "consume readers --decrypt-with ./ada.key",
+        "consume readers --any-producer --decrypt-with ./ada.key",
         1,
         &["offset 3", "any of the given keys"],
     );
     assert_eq!(old.text(), "file\nwords\nrepeated\n");
     shell.dlog("produce readers --encrypt-to ./ada.pub").stdin("back").ok();
     assert_eq!(
-        shell.text("consume readers --from 3 --decrypt-with ./ada.key ./bob.key"),
+        shell.text("consume readers --from 3 --any-producer --decrypt-with ./ada.key ./bob.key"),
         "rotated\nback\n"
     );
 }
@@ -131,6 +131,8 @@ pub fn a_full_topic_names_the_remedies_and_leaves_no_gap(shell: &Shell) {
     let acked = produce("-o json").json()["records"].as_u64().expect("a count") as usize;
     produce("--transaction");
     assert!(
-        acked > 0 && shell.text("consume full --decrypt-with ./ada.key") == lines[..acked * 1001]
+        acked > 0
+            && shell.text("consume full --any-producer --decrypt-with ./ada.key")
+                == lines[..acked * 1001]
     );
 }

@@ -33,7 +33,10 @@ fn acknowledged_writes_survive_the_death_of_leaders() {
             statuses.push(plain.reply().status);
             let first = first.reply();
             let repeat = again.ask(&counted(number), "", &number.to_string()).json(200);
-            assert!(first.status != 200 || first.json(200) == repeat);
+            if first.status == 200 {
+                assert_eq!(first.json(200)["results"], repeat["results"]);
+                assert_eq!(repeat["duplicate"], true);
+            }
             offsets.push(repeat["results"][0]["offset"].as_u64().expect("a number") as usize);
         }
         cluster.restart(leader);
@@ -43,6 +46,10 @@ fn acknowledged_writes_survive_the_death_of_leaders() {
         Http::to(&cluster.nodes[0]).ask(&counted(999), "", "0").json(409)["code"],
         "out_of_order_sequence"
     );
+    for condition in ["If-Match: \"7\"\r\n", "If-None-Match: *\r\n"] {
+        let refused = Http::to(&cluster.nodes[0]).ask(WRITE, condition, "0").json(400);
+        assert!(refused.to_string().contains("if_end"), "{refused}");
+    }
     let all = stored(&cluster.nodes[0]);
     let copies = |wanted: usize| all.iter().filter(|number| **number == wanted).count();
     for (number, status) in statuses.iter().enumerate() {

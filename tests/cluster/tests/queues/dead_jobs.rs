@@ -124,9 +124,11 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     wait::until("all have a letter", wait::LONG, || {
         (ok(&cluster, "consume failed -f json").json_lines().len() == 3).then_some(())
     });
-    let opened =
-        ok(&cluster, &format!("consume failed -f json --decrypt-with {key} --from-topic t"))
-            .json_lines();
+    let opened = ok(
+        &cluster,
+        &format!("consume failed -f json --any-producer --decrypt-with {key} --from-topic t"),
+    )
+    .json_lines();
     assert_eq!(std::collections::BTreeSet::from_iter(numbers(&opened)), [0, 1, 2].into());
     assert_eq!(listed(&cluster, "dead"), [2, 1]);
 
@@ -139,7 +141,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
     ok(&cluster, "topic alter t --config retention.bytes=1MiB");
     ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 2"]);
     ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
-    let again = take(&cluster, &format!("-n 9 --decrypt-with {key}"));
+    let again = take(&cluster, &format!("-n 9 --any-producer --decrypt-with {key}"));
     assert!(
         numbers(&again) == [2, 1] && again.iter().all(|job| job["partition"] == 1),
         "{again:?}"

@@ -88,12 +88,16 @@ fn encrypted_jobs_open_in_any_order_and_a_plain_one_is_released() {
     let key = turn.dir().join("worker.key").display().to_string();
     let public = ok(&cluster, &format!("key new {key}")).text().trim().to_owned();
     cluster.produce_numbers(&format!("t --encrypt-to {public}"), 1..4);
-    let jobs = dlog(&cluster, &format!("queue take q -n 3 --decrypt-with {key}")).expect_code(1);
+    let jobs = dlog(&cluster, &format!("queue take q -n 3 --any-producer --decrypt-with {key}"))
+        .expect_code(1);
     let jobs = jobs.expect_says(&["a job was released"]).json_lines();
     assert_eq!(numbers(&jobs), [1, 2]);
     ok(&cluster, &format!("queue release q {} --delay 0s", receipts(&jobs[1..])));
     ok(&cluster, &format!("queue release q {} --delay 0s", receipts(&jobs[..1])));
-    assert_eq!(numbers(&take(&cluster, &format!("-n 9 --decrypt-with {key}"))), [1, 2, 3]);
+    assert_eq!(
+        numbers(&take(&cluster, &format!("-n 9 --any-producer --decrypt-with {key}"))),
+        [1, 2, 3]
+    );
     await_counts(&cluster, &[("locked", 3), ("delayed", 1)]);
     cluster.finish();
 }

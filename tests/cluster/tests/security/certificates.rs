@@ -66,6 +66,18 @@ fn a_certificate_gets_its_users_rights_whatever_else_it_claims() {
         assert_eq!(kafka(&issued).topics(), None);
     }
 
+    secured.user("ops", "--role admin");
+    let ops = users.issue(&["ops"], &[]);
+    dlog(&ops, "user list").expect_code(1).expect_says(&["dlog user grant ops --certificate"]);
+    assert_eq!(kafka(&ops).topics(), None);
+    secured.dlog("user grant ops --certificate").ok();
+    let export = dlog(&ops, "apply --export").expect_code(0);
+    assert!(export.text().contains("certificate = true"), "{export}");
+    let mut open = kafka(&ops);
+    assert!(open.topics().is_some());
+    secured.dlog("user revoke ops --certificate").ok();
+    assert_eq!(open.topics(), None);
+
     let mut open = kafka(&ordinary);
     assert!(open.topics().is_some());
     save("certs/n1/users-ca.crt", &UsersCa::generate().pem);

@@ -71,7 +71,7 @@ fn secrets(secured: &Secured) -> Vec<String> {
 }
 
 #[test]
-fn a_change_keeps_connections_a_deletion_ends_them_and_nothing_shows_a_secret() {
+fn only_a_change_or_deletion_ends_connections_and_nothing_shows_a_secret() {
     let turn = Turn::take("passwords");
     let secured = Secured::closed(&turn, 3);
     let password = |flags: &str| secured.dlog(format!("user password {USER} {flags}").trim());
@@ -82,10 +82,12 @@ fn a_change_keeps_connections_a_deletion_ends_them_and_nothing_shows_a_secret() 
     }
     password("").stdin("first").ok();
     password("--dry-run").stdin("never").ok();
-    let mut open = [0, 1, 2].map(|at| logged_in(&secured, at, MECHANISMS[at], "first"));
+    let mut old = [0, 1, 2].map(|at| logged_in(&secured, at, MECHANISMS[at], "first"));
     password("").stdin(format!("\u{feff}{PASSWORD}\r\n")).ok();
+    assert!(old.iter_mut().all(|kafka| kafka.topics().is_none()));
+    let mut open = [0, 1, 2].map(|at| logged_in(&secured, at, MECHANISMS[at], PASSWORD));
+    password("").stdin(PASSWORD).ok().expect_says(&["already"]);
     for (at, mechanism) in MECHANISMS.into_iter().enumerate() {
-        logged_in(&secured, at, mechanism, PASSWORD);
         assert_eq!(open[at].topics().expect("still open"), ["own"]);
         // People also type a password where the name belongs.
         for (user, password) in [(USER, "first"), (PASSWORD, USER)] {

@@ -155,3 +155,40 @@ fn a_user_gets_its_quota_and_others_are_not_held_back() {
     }
     secured.finish();
 }
+
+#[test]
+fn a_quota_slows_commands_down_beyond_their_timeout_and_they_say_so() {
+    let turn = Turn::take("quota-timeout");
+    let secured = Secured::closed(&turn, 1);
+    secured.cluster.create_topic("t", 3, &[]);
+    secured.user("app", "--read t --write t");
+    secured.dlog("user quota app --produce 64KiB --consume 64KiB").ok();
+    // Twice the timeout at this rate.
+    let input = format!("{}\n", "x".repeat(4095)).repeat(11 * 16);
+    let run = |line: &str| secured.dlog(&format!("{line} --timeout 5s --login ./app.login"));
+    let produced = run("produce t --compression none --batch-bytes 64KiB").stdin(input.clone());
+    produced.ok().expect_says(&["quota"]);
+    assert!(run("consume t").ok().expect_says(&["quota"]).text() == input);
+    secured.finish();
+}
+
+#[test]
+fn a_login_has_the_addresses_of_all_nodes() {
+    let turn = Turn::take("login-addresses");
+    let secured = Secured::closed(&turn, 3);
+    let mut all = Vec::from_iter(secured.cluster.servers().split(',').map(str::to_owned));
+    let mut servers = secured.user("app", &format!("--server {}", all[1])).servers().to_vec();
+    servers.sort();
+    all.sort();
+    assert_eq!(servers, all);
+
+    for node in ["n4=127.0.0.1:40", "n5=127.0.0.1:50"] {
+        secured.dlog(&format!("cert node ./certs {node}")).ok();
+    }
+    let settings = std::fs::read_to_string(secured.path("certs/n5/dlog.toml")).expect("a file");
+    assert!(settings.contains("127.0.0.1:30,127.0.0.1:40\""), "{settings}");
+    secured.dlog("cert admin ./certs ada").ok();
+    let ada = dlog_client::Login::read(secured.path("certs/ada.login")).expect("a login");
+    assert_eq!(ada.servers().len(), 5);
+    secured.finish();
+}

@@ -4,6 +4,7 @@
 //! The disk is this machine's. What a node keeps in reserve is chosen so that some gigabytes are
 //! left above it; a file takes them.
 
+use dlog_cluster_tests::cluster::files_below;
 use dlog_cluster_tests::{Cluster, Turn, scrape, skip, wait};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::File;
@@ -71,6 +72,8 @@ fn refuses_records_until_there_is_room() {
     let cluster = Cluster::start_with(&turn, 1, &["--disk-reserve", &filling.flag()]);
     cluster.create_topic(TOPIC, 1, &[]);
     cluster.dlog(["produce", TOPIC]).stdin("before\n").ok();
+    cluster.create_topic("large", 1, &[]);
+    cluster.produce("large --compression none", format!("{}\n", "x".repeat(1023)).repeat(20 << 10));
     if !filling.fill() {
         return cluster.finish();
     }
@@ -101,6 +104,13 @@ fn refuses_records_until_there_is_room() {
     cluster.dlog(["topic", "create", "gone"]).ok();
     cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=3600000"]).ok();
     cluster.dlog(["topic", "delete", "gone", "--yes"]).ok();
+
+    cluster.dlog("topic alter large --config retention.bytes=1MiB --yes".split(' ')).ok();
+    wait::until("the lower limit frees the disk", wait::LONG, || {
+        let files = cluster.log_dirs().into_values().flatten().flat_map(|dir| files_below(&dir));
+        let bytes: u64 = files.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
+        (bytes < 8 << 20).then_some(())
+    });
 
     filling.empty();
     // The producer was told to try again, and does until its deadline: no restart, no command.

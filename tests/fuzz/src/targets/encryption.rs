@@ -62,7 +62,8 @@ fn check(input: &[u8]) -> bool {
         Record { value: seal, ..record }
     };
     let found = ConsumedRecord { partition: 0, offset: Offset(0), record };
-    let mut opener = Opener::new(Decryption::with([KEY.clone()]).expect("a key"), "t");
+    let mut opener =
+        Opener::new(Decryption::with([KEY.clone()]).expect("a key").any_producer(), "t");
     match opener.open(found.clone()) {
         Ok(opened) => {
             assert_eq!(

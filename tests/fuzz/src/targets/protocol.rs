@@ -45,7 +45,7 @@ fn seeds() -> Vec<Vec<u8>> {
         batch: batch.clone(),
         acks,
         timeout_ms: 1500,
-        transactional_id: String::new(),
+        ..Default::default()
     };
     let records = vec![record(), record()];
     let once = v1::ProduceOnceRequest { topic: topic(), records, acks, ..Default::default() };

@@ -125,7 +125,7 @@ impl ClientArgs {
         let asked = of_login.map_or_else(|| self.servers(), |login| login.servers().to_vec());
         let options = ClientOptions::new(asked.iter().cloned()).with_timeout(timeout);
         let servers = asked.join(", ");
-        let client = ClientArgs::lazy(options, login)?.with_strict_timeout();
+        let client = ClientArgs::lazy(options, login)?.with_strict_timeout().waiting_for_quota();
         let mut connecting = std::pin::pin!(request(client));
         let connected = match tokio::time::timeout(REPORT_AFTER, &mut connecting).await {
             Ok(connected) => connected,

@@ -14,10 +14,8 @@ pub struct DecryptArgs {
     /// 1
     #[arg(long, value_name = "FILE", num_args = 1..)]
     decrypt_with: Vec<PathBuf>,
-    /// Accept only records that one of these producers has signed. PUBLIC is a public key from
-    /// `dlog key`, or a file with one per line [default: accept any producer]
-    #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
-    trust: Vec<String>,
+    #[command(flatten)]
+    producers: ProducerArgs,
     /// Accept that encrypted records are missing, as they are in a compacted topic
     #[arg(long, requires = "decrypt_with")]
     allow_gaps: bool,
@@ -30,6 +28,19 @@ pub struct DecryptArgs {
     from_topic: Option<TopicName>,
 }
 
+/// Whose encrypted records a command accepts.
+#[derive(clap::Args, Debug)]
+pub struct ProducerArgs {
+    /// Accept only records that one of these producers has signed. PUBLIC is a public key from
+    /// `dlog key`, or a file with one per line
+    #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
+    trust: Vec<String>,
+    /// Instead of --trust, accept the records of anybody who knows the reader's public key, also
+    /// unsigned ones
+    #[arg(long, requires = "decrypt_with", conflicts_with = "trust")]
+    any_producer: bool,
+}
+
 impl DecryptArgs {
     /// Reads the keys, if there are any.
     ///
@@ -39,7 +50,8 @@ impl DecryptArgs {
         if self.decrypt_with.is_empty() {
             return Ok(None);
         }
-        let mut decryption = decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
+        let mut decryption =
+            decryption(&self.decrypt_with, &self.producers, self.from_topic.as_ref())?;
         if self.allow_gaps {
             decryption = decryption.allow_gaps();
         }
@@ -51,16 +63,24 @@ impl DecryptArgs {
     }
 }
 
-/// Reads the values of `--decrypt-with`, `--trust` and `--from-topic`.
+/// Reads the values of `--decrypt-with` and its companions.
 pub fn decryption(
     keys: &[PathBuf],
-    trust: &[String],
+    producers: &ProducerArgs,
     from_topic: Option<&TopicName>,
 ) -> anyhow::Result<Decryption> {
     let keys = keys.iter().map(PrivateKey::read).collect::<Result<Vec<_>, _>>();
     let mut decryption = keys.and_then(Decryption::with).map_err(refused("--decrypt-with"))?;
-    if !trust.is_empty() {
-        decryption = decryption.trust(public_keys("--trust", trust)?);
+    if producers.any_producer {
+        decryption = decryption.any_producer();
+    } else if producers.trust.is_empty() {
+        return Err(ExitError::usage(
+            "anybody who knows a public key can encrypt records for it, so --decrypt-with needs to \
+             know whose records to accept\n\
+             next: name the producers' public keys with --trust, or give --any-producer",
+        ));
+    } else {
+        decryption = decryption.trust(public_keys("--trust", &producers.trust)?);
     }
     if let Some(topic) = from_topic {
         decryption = decryption.from_topic(topic.as_str()).map_err(refused("--from-topic"))?;

@@ -6,7 +6,7 @@ use dlog_client::Router;
 use std::path::{Path, PathBuf};
 
 /// The default of `--listen` with `--dev`.
-pub const DEV_LISTEN: &str = "0.0.0.0:9092";
+pub const DEV_LISTEN: &str = "127.0.0.1:9092";
 /// Marks a data directory that `--dev` has made, and has its [`LocalNode`] as JSON.
 pub const DEV_FILE: &str = ".dev";
 /// The folder of `dlog cert new` that `--dev-users` keeps in the data directory.

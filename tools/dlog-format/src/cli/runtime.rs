@@ -20,13 +20,13 @@ const TERMINATE_WITHIN: Duration = Duration::from_secs(25);
 type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Exit>> + 'a>>;
 
 /// Runs a command that handles Ctrl-C itself. Unless `RUST_LOG` asks for more, its only traces are
-/// the warnings of a read that keeps failing.
+/// the warnings of a read that keeps failing, and of a quota.
 pub fn run(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     block_on(Box::pin(command))
 }
 
 fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
-    init_tracing("off,dlog_client::batch_stream=warn");
+    init_tracing("off,dlog_client::batch_stream=warn,dlog_client::quota=warn");
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

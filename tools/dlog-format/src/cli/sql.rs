@@ -53,9 +53,13 @@ pub struct QueryArgs {
         hide_possible_values = true
     )]
     pub output: Format,
-    /// In CSV, put ' before text that a spreadsheet would run as a formula
+    /// In CSV, put ' not only before formulas, but before all text that a spreadsheet would
+    /// change, such as 00123
     #[arg(long)]
     pub escape_formulas: bool,
+    /// In CSV, write all text as it is, also what a spreadsheet would run as a formula
+    #[arg(long, conflicts_with = "escape_formulas")]
+    pub raw: bool,
     #[command(flatten)]
     pub memory: MemoryArgs,
     #[command(flatten)]

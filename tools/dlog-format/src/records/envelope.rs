@@ -266,7 +266,7 @@ mod tests {
                 schemas: UsedSchemas::default(),
             };
             let mut line = Vec::new();
-            Format::Json.write(&mut line, &view).expect("memory");
+            Format::Json.write(&mut line, crate::records::format::Medium::Bytes, &view).expect("memory");
             prop_assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);
             prop_assert_eq!(parse(&line, true, None), Ok((Some(partition), record, UsedSchemas::default())));
         }

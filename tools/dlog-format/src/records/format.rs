@@ -4,6 +4,7 @@ use super::envelope::{Field, HeaderJson};
 use super::framing::{SchemaJson, UsedSchemas};
 use bytes::Bytes;
 use dlog_client::Header;
+use dlog_core::text;
 use serde::Serialize;
 use std::io::{self, Write};
 use utoipa::ToSchema;
@@ -30,6 +31,33 @@ pub enum Format {
     Json,
     /// Literal text and fields.
     Text(Vec<Piece>),
+}
+
+/// What gets the printed records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Medium {
+    /// A file or a program, which gets the exact bytes.
+    Bytes,
+    /// It would obey the escape sequences in a record.
+    Terminal,
+}
+
+impl Medium {
+    fn write(self, out: &mut Vec<u8>, bytes: Option<&[u8]>) -> io::Result<()> {
+        let bytes = bytes.unwrap_or_default();
+        match self {
+            Medium::Bytes => out.write_all(bytes),
+            Medium::Terminal => out.write_all(text::escape_record(bytes).as_bytes()),
+        }
+    }
+
+    fn write_json(self, out: &mut Vec<u8>, record: &RecordJson<'_>) -> io::Result<()> {
+        match self {
+            Medium::Bytes => serde_json::to_writer(&mut *out, record)?,
+            Medium::Terminal => out.extend(text::escape_json(&serde_json::to_vec(record)?).bytes()),
+        }
+        out.write_all(b"\n")
+    }
 }
 
 /// A part of a format string.
@@ -93,11 +121,12 @@ impl std::str::FromStr for Format {
                     match chars.next() {
                         Some('n') => literal.push('\n'),
                         Some('t') => literal.push('\t'),
+                        Some('0') => literal.push('\0'),
                         Some('\\') => literal.push('\\'),
                         other => {
                             let found = other.map(String::from).unwrap_or_default();
                             return Err(format!(
-                                "\\{found} is not an escape sequence: use \\n \\t and \\\\"
+                                "\\{found} is not an escape sequence: use \\n \\t \\0 and \\\\"
                             ));
                         }
                     }
@@ -130,18 +159,20 @@ impl Format {
     ///
     /// # Errors
     /// If `out` can't be written.
-    pub fn write(&self, out: &mut Vec<u8>, record: &RecordView<'_>) -> io::Result<()> {
+    pub fn write(
+        &self,
+        out: &mut Vec<u8>,
+        medium: Medium,
+        record: &RecordView<'_>,
+    ) -> io::Result<()> {
         match self {
             Format::Raw => {
-                out.write_all(record.value.map_or(&[][..], |v| v))?;
+                medium.write(out, record.value.map(Bytes::as_ref))?;
                 out.write_all(b"\n")
             }
-            Format::Json => {
-                serde_json::to_writer(&mut *out, &RecordJson::new(record, None))?;
-                out.write_all(b"\n")
-            }
+            Format::Json => medium.write_json(out, &RecordJson::new(record, None)),
             Format::Text(pieces) => pieces.iter().try_for_each(|piece| {
-                write_piece(out, piece, record, record.value.map(Bytes::len))
+                write_piece(out, medium, piece, record, record.value.map(Bytes::len))
             }),
         }
     }
@@ -154,31 +185,30 @@ impl Format {
     pub fn write_without_value(
         &self,
         out: &mut Vec<u8>,
+        medium: Medium,
         record: &RecordView<'_>,
         value_bytes: Option<usize>,
     ) -> io::Result<()> {
         match self {
             Format::Raw => {
                 for piece in [Piece::Partition, Piece::Offset, Piece::ValueBytes] {
-                    write_piece(out, &piece, record, value_bytes)?;
+                    write_piece(out, medium, &piece, record, value_bytes)?;
                     out.write_all(b"\t")?;
                 }
-                write_piece(out, &Piece::Key, record, value_bytes)?;
+                write_piece(out, medium, &Piece::Key, record, value_bytes)?;
                 out.write_all(b"\n")
             }
-            Format::Json => {
-                serde_json::to_writer(&mut *out, &RecordJson::without_value(record, value_bytes))?;
-                out.write_all(b"\n")
-            }
-            Format::Text(pieces) => {
-                pieces.iter().try_for_each(|piece| write_piece(out, piece, record, value_bytes))
-            }
+            Format::Json => medium.write_json(out, &RecordJson::without_value(record, value_bytes)),
+            Format::Text(pieces) => pieces
+                .iter()
+                .try_for_each(|piece| write_piece(out, medium, piece, record, value_bytes)),
         }
     }
 }
 
 fn write_piece(
     out: &mut Vec<u8>,
+    medium: Medium,
     piece: &Piece,
     record: &RecordView<'_>,
     value_bytes: Option<usize>,
@@ -189,8 +219,8 @@ fn write_piece(
         Piece::Partition => write!(out, "{}", record.partition),
         Piece::Offset => write!(out, "{}", record.offset),
         Piece::Timestamp => write!(out, "{}", record.timestamp_ms),
-        Piece::Key => out.write_all(record.key.map_or(&[][..], |k| k)),
-        Piece::Value => out.write_all(record.value.map_or(&[][..], |v| v)),
+        Piece::Key => medium.write(out, record.key.map(Bytes::as_ref)),
+        Piece::Value => medium.write(out, record.value.map(Bytes::as_ref)),
         Piece::ValueBytes => match value_bytes {
             Some(bytes) => write!(out, "{bytes}"),
             None => out.write_all(b"-1"),
@@ -200,8 +230,9 @@ fn write_piece(
                 if i > 0 {
                     out.write_all(b",")?;
                 }
-                write!(out, "{key}=")?;
-                out.write_all(value.as_deref().unwrap_or_default())?;
+                medium.write(out, Some(key.as_bytes()))?;
+                out.write_all(b"=")?;
+                medium.write(out, value.as_deref())?;
             }
             Ok(())
         }
@@ -271,6 +302,10 @@ mod tests {
     use super::*;
 
     fn print(format: &str, value: &'static [u8]) -> String {
+        print_to(Medium::Bytes, format, value)
+    }
+
+    fn print_to(medium: Medium, format: &str, value: &'static [u8]) -> String {
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(value));
         let header = |key: &str, value: Option<&'static [u8]>| Header {
             key: key.into(),
@@ -288,7 +323,11 @@ mod tests {
             schemas: UsedSchemas::default(),
         };
         let mut out = Vec::new();
-        format.parse::<Format>().expect("a format").write(&mut out, &record).expect("memory");
+        format
+            .parse::<Format>()
+            .expect("a format")
+            .write(&mut out, medium, &record)
+            .expect("memory");
         String::from_utf8(out).expect("text")
     }
 
@@ -301,6 +340,16 @@ mod tests {
             "{\"topic\":\"t\",\"partition\":2,\"offset\":3,\"timestamp\":4,\"key\":\"k\",\"value\":\"v\",\"headers\":[{\"key\":\"h\",\"value\":\"1\"},{\"key\":\"g\",\"value\":null}]}\n"
         );
         assert!(print("json", b"\xff\x00").contains("{\"base64\":\"/wA=\"}"));
+    }
+
+    #[test]
+    fn only_a_terminal_gets_a_record_escaped() {
+        let value = "\u{1b}[2J\u{9b}\u{202e}\t\n".as_bytes();
+        assert_eq!(print("%v\\0", value).as_bytes(), [value, b"\0"].concat());
+        let shown = |format| print_to(Medium::Terminal, format, value);
+        assert_eq!(shown("raw"), "\\u{1b}[2J\\u{9b}\\u{202e}\t\n\n");
+        assert_eq!(shown("\u{1b}[1m%S"), "\u{1b}[1m11");
+        assert!(shown("json").contains(r#""value":"\u001b[2J\u009b\u202e\t\n""#));
     }
 
     #[test]
@@ -319,7 +368,9 @@ mod tests {
         let listed = |format: &str, value_bytes| {
             let mut out = Vec::new();
             let format = format.parse::<Format>().expect("a format");
-            format.write_without_value(&mut out, &record, value_bytes).expect("memory");
+            format
+                .write_without_value(&mut out, Medium::Bytes, &record, value_bytes)
+                .expect("memory");
             String::from_utf8(out).expect("text")
         };
         assert_eq!(

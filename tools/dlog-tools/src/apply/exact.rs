@@ -123,5 +123,8 @@ fn of_user(found: &show::User, declared: &users::User) -> Vec<String> {
             lacking.push(format!("{key} = {bytes} B/s"));
         }
     }
+    if found.allows_certificate && declared.certificate.is_none() {
+        lacking.push("certificate = true".to_owned());
+    }
     lacking
 }

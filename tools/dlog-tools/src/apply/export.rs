@@ -112,6 +112,9 @@ impl Export {
         if let Some(role) = role {
             self.line("role", quoted(role));
         }
+        if user.allows_certificate {
+            self.line("certificate", true);
+        }
         lists.iter().for_each(|(key, items)| self.line(key, list(items)));
         for (key, quota) in [("produce", user.produce), ("consume", user.consume)] {
             if let Some(bytes) = quota.filter(|bytes| *bytes > 0) {

@@ -13,6 +13,10 @@ use dlog_core::queue::{KIND, settings};
 use dlog_core::{TopicName, copy, inherited};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+/// The settings that a topic lists only if they are set, with dlog's defaults.
+const UNLISTED_DEFAULTS: [(&str, &str); 2] =
+    [("compression.type", "producer"), ("protected", "false")];
+
 pub struct Inventory {
     pub topics: Vec<Topic>,
     pub queues: Vec<Queue>,
@@ -70,8 +74,16 @@ impl Inventory {
 
         let users = match client.security().describe().await {
             Ok(access) => show::User::all(&access),
-            Err(error) if error.code() == ErrorCode::PermissionDenied => {
-                unseen.push("the users");
+            // An open cluster has asked for no login so far.
+            Err(error)
+                if matches!(
+                    error.code(),
+                    ErrorCode::PermissionDenied | ErrorCode::Unauthenticated
+                ) =>
+            {
+                if !client.security().who_am_i().await?.lacks_users {
+                    unseen.push("the users");
+                }
                 Vec::new()
             }
             Err(error) => return Err(error).context("can't list the users"),
@@ -93,6 +105,10 @@ impl Topic {
         own.retain(|key, _| {
             !inherited::SETTINGS.contains(&key.as_str()) && !copy::SETTINGS.contains(&key.as_str())
         });
+        for (key, value) in UNLISTED_DEFAULTS.into_iter().filter(|(key, _)| !own.contains_key(*key))
+        {
+            not_inherited.insert(key.to_owned(), value.to_owned());
+        }
         not_inherited.retain(|key, value| {
             takes_defaults(&name, &own) && defaults.get(key).is_some_and(|new| new != value)
         });

@@ -94,7 +94,7 @@ pub async fn check(
 
     // The cluster checks the rest, such as the permissions and its feature level.
     let mut settings = declared;
-    if after.dead_letter.is_some_and(|name| changing.has(name.as_str())) {
+    if after.dead_letter.as_ref().is_some_and(|name| changing.has(name.as_str())) {
         settings.remove(settings::DEAD_LETTER);
         settings.remove(settings::REMEMBERS);
     }

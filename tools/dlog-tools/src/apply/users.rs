@@ -6,10 +6,10 @@ use crate::user::{self, Permissions, Role, password, show};
 use anyhow::{Context, anyhow, ensure};
 use clap::ValueEnum;
 use dlog_client::v1::{ChangeAccessRequest, Quota};
-use dlog_client::{Client, Error};
+use dlog_client::{Client, Error, Security};
 use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use dlog_core::text::escape;
-use dlog_format::out;
+use dlog_format::{out, units};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::os::unix::ffi::OsStringExt;
@@ -23,6 +23,7 @@ const KEYS: &[&str] = &[
     "group_admin",
     "transactional_id",
     "role",
+    "certificate",
     "grants",
     "produce",
     "consume",
@@ -47,6 +48,8 @@ pub struct User {
     pub produce: Option<u64>,
     pub consume: Option<u64>,
     pub password: Option<PasswordSource>,
+    /// Whether a certificate may log in although the user has a role.
+    pub certificate: Option<bool>,
     place: String,
 }
 
@@ -54,12 +57,6 @@ pub struct User {
 pub enum PasswordSource {
     Variable(String),
     File(PathBuf),
-}
-
-#[derive(Clone, Copy)]
-pub struct Options {
-    pub resets_passwords: bool,
-    pub is_dry_run: bool,
 }
 
 /// All of a user's changes are one request, so it never has only some of them.
@@ -92,6 +89,7 @@ impl User {
             produce: fields.value("produce", user::byte_rate)?,
             consume: fields.value("consume", user::byte_rate)?,
             password,
+            certificate: fields.value("certificate", units::switch)?,
             place: entry.place(),
         })
     }
@@ -101,10 +99,11 @@ impl User {
     }
 
     /// `found` is missing for a new user, and for `*` without grants and quotas.
-    fn difference(
+    async fn difference(
         &self,
+        security: &Security,
         found: Option<&show::User>,
-        options: Options,
+        is_dry_run: bool,
     ) -> anyhow::Result<Difference<Change>> {
         let mut details = Vec::new();
         let mut request = ChangeAccessRequest::default();
@@ -135,19 +134,35 @@ impl User {
             request.set_quotas.push(Quota { user: self.name.clone(), produce, consume });
         }
 
-        if let Some(source) = &self.password
-            && (found.passwords.is_empty() || options.resets_passwords)
-        {
-            details.push("set password".to_owned());
-            match source.read() {
-                Ok(text) => request.set_passwords = password::hashed(&self.name, &text),
-                // A job that only looks for differences shouldn't need the secrets.
-                Err(why) if options.is_dry_run => {
-                    out::note(format!("warning: {}: {why:#}", self.object()))
-                }
-                Err(why) => return Err(why),
-            }
+        if let Some(allows) = self.certificate.filter(|it| *it != found.allows_certificate) {
+            details.push(setting("certificate", &allows.to_string(), Some(&(!allows).to_string())));
+            let names = if allows {
+                &mut request.allow_certificates
+            } else {
+                &mut request.forbid_certificates
+            };
+            names.push(self.name.clone());
         }
+
+        let mut sets_password = false;
+        match self.password.as_ref().map(PasswordSource::read) {
+            None => {}
+            Some(Ok(text)) => {
+                request.set_passwords =
+                    password::differing(security, &self.name, &text, &found.passwords).await?;
+                sets_password = !request.set_passwords.is_empty();
+            }
+            // A job that only looks for differences shouldn't need the secrets.
+            Some(Err(why)) if is_dry_run => {
+                out::note(format!(
+                    "warning: {}: its password isn't compared: {why:#}",
+                    self.object()
+                ));
+                sets_password = found.passwords.is_empty();
+            }
+            Some(Err(why)) => return Err(why),
+        }
+        details.extend(sets_password.then(|| "set password".to_owned()));
         Ok(Difference {
             object: self.object(),
             details,
@@ -169,6 +184,7 @@ fn permissions(fields: &Fields<'_>) -> anyhow::Result<Permissions> {
         group_admin: patterns("group_admin")?,
         transactional_id: patterns("transactional_id")?,
         role: fields.value("role", role)?,
+        certificate: false,
     })
 }
 
@@ -212,7 +228,7 @@ impl PasswordSource {
 pub async fn compare(
     client: &Client,
     declared: &[User],
-    options: Options,
+    is_dry_run: bool,
 ) -> anyhow::Result<Vec<anyhow::Result<Difference<Change>>>> {
     let security = client.security();
     let access = security.describe().await.context("nothing was changed: can't list the users")?;
@@ -229,8 +245,8 @@ pub async fn compare(
     let mut compared = Vec::new();
     for user in declared {
         let checked = async {
-            let difference =
-                user.difference(all.iter().find(|found| found.name == user.name), options)?;
+            let found = all.iter().find(|found| found.name == user.name);
+            let difference = user.difference(&security, found, is_dry_run).await?;
             let mut revoked = difference.change.0.revoke_grants.iter().map(Grant::from);
             if user.name == own && revoked.any(|grant| grant.role() == Some("admin")) {
                 out::note(

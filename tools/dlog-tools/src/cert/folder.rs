@@ -172,15 +172,15 @@ impl Folder {
         self.write_node(name, &self.authority.issue_server(name, &with_known(old, hosts)?)?, None)
     }
 
-    /// The addresses for clients: those of the first admin's login, or else of the nodes' settings.
+    /// The addresses for clients: those of the first admin's login, and of the nodes' settings,
+    /// which also know the nodes that have joined since.
     fn servers(&self) -> Vec<String> {
-        if let Ok(login) = Login::read(self.login_path(FIRST_ADMIN)) {
-            return login.servers().to_vec();
-        }
+        let login = Login::read(self.login_path(FIRST_ADMIN));
+        let mut servers = login.map(|login| login.servers().to_vec()).unwrap_or_default();
         let listen = |entry: std::fs::DirEntry| {
             let settings: toml::Table =
                 std::fs::read_to_string(entry.path().join(SETTINGS)).ok()?.parse().ok()?;
-            Some(settings.get("listen")?.as_str()?.to_owned())
+            Some(settings.get("advertise").or(settings.get("listen"))?.as_str()?.to_owned())
         };
         let found: BTreeSet<String> = std::fs::read_dir(&self.dir)
             .into_iter()
@@ -188,7 +188,8 @@ impl Folder {
             .flatten()
             .filter_map(listen)
             .collect();
-        found.into_iter().collect()
+        servers.extend(Vec::from_iter(found.into_iter().filter(|it| !servers.contains(it))));
+        servers
     }
 
     /// The certificate and the settings of a new node. `cluster` is the setting that names the

@@ -29,6 +29,7 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
             "versions": answer.versions,
             "changed": answer.level > answer.before && !args.dry_run,
             "compacted_topics": answer.compacted_topics,
+            "users_without_certificate": answer.users_without_certificate,
         }))?;
         return Ok(Exit::Done);
     }
@@ -42,7 +43,13 @@ pub async fn finish_upgrade(args: FinishUpgradeArgs) -> anyhow::Result<Exit> {
 }
 
 fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
-    let FinishUpgradeResponse { before, level, versions, compacted_topics } = answer;
+    let FinishUpgradeResponse {
+        before,
+        level,
+        versions,
+        compacted_topics,
+        users_without_certificate,
+    } = answer;
     let versions = versions.join(" and ");
     let mut text = match (level > before, dry_run) {
         (false, _) => {
@@ -65,6 +72,14 @@ fn summary(answer: &FinishUpgradeResponse, dry_run: bool) -> String {
         let topics = compacted_topics.join(", ");
         text += &format!(
             "\n{begins}, and permanently deletes all but the newest record of each key in: {topics}"
+        );
+    }
+    if !users_without_certificate.is_empty() {
+        let users = users_without_certificate.join(", ");
+        text += &format!(
+            "\nat level {level}, certificates of the users' CA don't log in as these users, who \
+             have a role and another login: {}\nto allow that: dlog user grant USER --certificate",
+            dlog_core::text::escape(&users)
         );
     }
     text

@@ -1,7 +1,7 @@
 //! [`Outlet`]: standard output, and how much of what was written to it has arrived.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::time::{Duration, Instant};
@@ -43,6 +43,10 @@ impl Outlet {
 
     pub fn is_pipe(&self) -> bool {
         matches!(self.kind, Kind::Pipe)
+    }
+
+    pub fn is_terminal(&self) -> bool {
+        self.file.is_terminal()
     }
 
     pub fn written(&self) -> u64 {

@@ -9,7 +9,7 @@ use dlog_client::encryption::is_sealed;
 use dlog_client::{ConsumedRecord, Offset, Record, Selection};
 use dlog_format::exit::Exit;
 use dlog_format::out;
-use dlog_format::records::format::{Format, RecordView};
+use dlog_format::records::format::{Format, Medium, RecordView};
 use dlog_format::records::framing::{Part, UsedSchemas, binary_format};
 use std::pin::pin;
 use std::sync::Arc;
@@ -26,6 +26,7 @@ const LAST_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Printer {
     format: Format,
+    medium: Medium,
     selection: Selection,
     sink: Sink<Outlet>,
     progress: Progress,
@@ -42,6 +43,7 @@ impl Printer {
     pub fn new(format: Format, selection: Selection, out: Outlet, left: u64) -> Printer {
         Printer {
             format,
+            medium: if out.is_terminal() { Medium::Terminal } else { Medium::Bytes },
             selection,
             sink: Sink::new(out),
             progress: Progress::default(),
@@ -229,11 +231,12 @@ impl Printer {
         let written = if omits_value {
             self.format.write_without_value(
                 self.sink.buffer(),
+                self.medium,
                 &view,
                 self.selection.value_bytes(&record),
             )
         } else {
-            self.format.write(self.sink.buffer(), &view)
+            self.format.write(self.sink.buffer(), self.medium, &view)
         };
         out::check(written)
     }

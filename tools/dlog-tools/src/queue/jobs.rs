@@ -26,10 +26,8 @@ pub struct TakerArgs {
     /// and the command ends with code 1
     #[arg(long, value_name = "FILE", num_args = 1..)]
     pub decrypt_with: Vec<PathBuf>,
-    /// Accept only jobs that one of these producers has signed. PUBLIC is a public key from `dlog
-    /// key`, or a file with one per line [default: accept any producer]
-    #[arg(long, value_name = "PUBLIC", num_args = 1.., requires = "decrypt_with")]
-    trust: Vec<String>,
+    #[command(flatten)]
+    producers: keys::ProducerArgs,
     /// Also accept jobs that were encrypted for this topic, as dead letters were
     #[arg(long, value_name = "NAME", requires = "decrypt_with")]
     from_topic: Option<TopicName>,
@@ -60,7 +58,7 @@ impl TakerArgs {
 
     fn decryption(&self, unverified: Arc<AtomicU64>) -> anyhow::Result<Decryption> {
         let decryption =
-            keys::decryption(&self.decrypt_with, &self.trust, self.from_topic.as_ref())?;
+            keys::decryption(&self.decrypt_with, &self.producers, self.from_topic.as_ref())?;
         Ok(decryption.skip_unverified(move |record| {
             unverified.fetch_add(1, Ordering::Relaxed);
             out::note(format!("a job was released: {record}"));

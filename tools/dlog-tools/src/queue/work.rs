@@ -43,7 +43,7 @@ pub struct WorkArgs {
     #[arg(short, long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=i64::from(JOBS_MAX)))]
     jobs: u32,
     /// Wait for new jobs, instead of ending when none is ready, locked or delayed
-    #[arg(long)]
+    #[arg(short = 'F', long)]
     follow: bool,
     /// End a command that runs longer, and count that as a failed delivery [default: no limit]
     #[arg(long, value_name = "DURATION", value_parser = job_timeout)]

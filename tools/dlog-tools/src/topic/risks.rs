@@ -68,7 +68,8 @@ pub async fn of_added_partitions(client: &Client, topic: &TopicDescription) -> b
 
 async fn has_keys(client: &Client, topic: &str) -> Result<bool, Error> {
     let client = client.clone().with_selection(Selection::default().without_values());
-    let newest = ConsumerOptions { from: Start::Last(SAMPLE_RECORDS), ..ConsumerOptions::new(topic) };
+    let newest =
+        ConsumerOptions { from: Start::Last(SAMPLE_RECORDS), ..ConsumerOptions::new(topic) };
     let mut consumer = client.consumer(newest).await?;
     while let Some(found) = consumer.next().await.transpose()? {
         if found.record.key.is_some() {

@@ -2,11 +2,13 @@
 
 use crate::access::{self, CHECK_COMMAND, ChangeArgs};
 use anyhow::{Context, ensure};
-use dlog_client::v1::{ChangeAccessRequest, NewPassword};
-use dlog_client::{NotAToken, Token};
+use dlog_client::v1::{ChangeAccessRequest, NewPassword, Password};
+use dlog_client::{NotAToken, Security, Token};
 use dlog_core::limits::KIB;
+use dlog_core::text::escape;
 use dlog_format::cli::runtime;
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out;
 use dlog_protocol::scram::{Credential, Mechanism};
 use std::io::{self, BufRead, IsTerminal, Read};
 
@@ -66,19 +68,42 @@ pub fn hashed(user: &str, password: &str) -> Vec<NewPassword> {
         .into()
 }
 
-async fn set(args: &PasswordArgs, password: &str) -> anyhow::Result<Exit> {
-    let change = ChangeAccessRequest {
-        set_passwords: hashed(&args.user, password),
-        ..ChangeAccessRequest::default()
+/// The hashes of `password` that the user lacks: none if it has this password already. `present`
+/// are the user's own. A node compares hashes with their salts, so it doesn't get the password.
+pub async fn differing(
+    security: &Security,
+    user: &str,
+    password: &str,
+    present: &[Password],
+) -> anyhow::Result<Vec<NewPassword>> {
+    let with_its_salt = |old: &Password| {
+        let mechanism = Mechanism::named(&old.mechanism)?;
+        let salted = mechanism.salted(password.as_bytes(), &old.salt, old.iterations);
+        Some(Credential::of_salted(mechanism, old.iterations, &old.salt, &salted).for_user(user))
     };
-    // An older node would ignore the passwords, and report success.
-    let trial = ChangeAccessRequest { dry_run: true, ..change.clone() };
-    let planned = args.change.client.connect().await?.security().change(trial).await?.what;
-    ensure!(
-        !planned.is_empty(),
-        "passwords need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
-    );
-    args.change.apply(change).await
+    // A node of version 0.9 tells no salt, so its password counts as different.
+    let salted = present.iter().filter(|old| !old.salt.is_empty());
+    let set_passwords = Vec::from_iter(salted.filter_map(with_its_salt));
+    let mut equal = Vec::new();
+    if !set_passwords.is_empty() {
+        let trial = ChangeAccessRequest { set_passwords, dry_run: true, ..Default::default() };
+        equal = security.change(trial).await.context("can't compare the password")?.equal_passwords;
+    }
+    let mut new = hashed(user, password);
+    new.retain(|new| equal.iter().all(|old| old.mechanism != new.mechanism));
+    Ok(new)
+}
+
+async fn set(args: &PasswordArgs, password: &str) -> anyhow::Result<Exit> {
+    let security = args.change.client.connect().await?.security();
+    let mut present = security.describe().await.context("can't list the users")?.passwords;
+    present.retain(|old| old.user == args.user);
+    let set_passwords = differing(&security, &args.user, password, &present).await?;
+    if set_passwords.is_empty() {
+        out::note(format!("{} has this password already", escape(&args.user)));
+        return Ok(Exit::Done);
+    }
+    args.change.apply(ChangeAccessRequest { set_passwords, ..Default::default() }).await
 }
 
 async fn delete(args: &PasswordArgs) -> anyhow::Result<Exit> {

@@ -16,6 +16,8 @@ pub struct User {
     pub grants: Vec<Grant>,
     pub tokens: Vec<TokenDescription>,
     pub passwords: Vec<Password>,
+    /// Whether a certificate of the users' CA may log in although it has a role.
+    pub allows_certificate: bool,
     /// Its own quotas, in bytes a second.
     pub produce: Option<u64>,
     pub consume: Option<u64>,
@@ -41,6 +43,9 @@ impl User {
             .passwords
             .iter()
             .for_each(|one| users.entry(&one.user).or_default().passwords.push(one.clone()));
+        for name in &access.certificate_users {
+            users.entry(name).or_default().allows_certificate = true;
+        }
         for quota in &access.quotas {
             let user = users.entry(&quota.user).or_default();
             (user.produce, user.consume) = (quota.produce, quota.consume);
@@ -64,6 +69,7 @@ impl User {
             "grants": Value::from_iter(self.grants.iter().map(grant)),
             "tokens": Value::from_iter(self.tokens.iter().map(token::token_json)),
             "passwords": Value::from_iter(self.passwords.iter().map(password)),
+            "certificate": self.allows_certificate,
             "produce_quota": self.produce,
             "consume_quota": self.consume,
         })
@@ -89,6 +95,7 @@ impl User {
         lines.extend(self.passwords.iter().map(|one| {
             format!("login  password, {} with {} iterations", one.mechanism, one.iterations)
         }));
+        lines.extend(self.allows_certificate.then(|| "login  certificate".to_owned()));
         let tokens = if self.tokens.is_empty() {
             String::new()
         } else {

@@ -7,7 +7,7 @@ use crate::cluster::upgrade::{finished_level, levels};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
-use dlog_replication::level::LEVEL_OF_COMPACTION;
+use dlog_replication::level::{LEVEL_OF_CERTIFICATE_USERS, LEVEL_OF_COMPACTION};
 use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,10 +40,15 @@ pub async fn finish(
         .filter(|info| compaction_begins && info.settings.cleanup_policy().compacts());
     let mut compacted_topics = Vec::from_iter(compacted.map(|info| info.name.to_string()));
     compacted_topics.sort_unstable();
+    let mut users_without_certificate = Vec::new();
+    if (before + 1..=level).contains(&LEVEL_OF_CERTIFICATE_USERS) {
+        (_, users_without_certificate) = catalogue.access().role_holders_by_login();
+    }
     Ok(FinishUpgradeResponse {
         before,
         level,
         versions: Vec::from_iter(versions),
         compacted_topics,
+        users_without_certificate,
     })
 }

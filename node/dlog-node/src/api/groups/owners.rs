@@ -25,7 +25,7 @@ impl GroupApi {
             return Ok(());
         }
         let node = Caller::node(self.context.auth());
-        let request = DescribeGroupRequest { group: group.to_owned(), ..Default::default() };
+        let request = DescribeGroupRequest { group: group.to_owned() };
         let described = match self.describe(&node, request).await {
             Err(error) if error.code == ErrorCode::UnknownGroup => return Ok(()),
             described => described?,

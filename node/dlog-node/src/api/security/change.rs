@@ -11,7 +11,7 @@ use crate::state::group_zero::check_level;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::v1::{ChangeAccessRequest, ChangeAccessResponse};
-use dlog_replication::access::ChangeAccess;
+use dlog_replication::access::{ChangeAccess, Password};
 use dlog_replication::{CommandBody, CommandOutcome, RejectionCode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -48,6 +48,11 @@ pub async fn change(
     check_level(&confirmed, &body)?;
     let shut_out = check_nodes(context, caller, &change).await?;
     let what = audit::describe(&context.catalogue(), &body);
+    let present = |new: &Password| confirmed.access().passwords().get(&new.name);
+    let is_equal = |new: &&Password| present(new).is_some_and(|old| old.has_hash_of(new));
+    let equal = change.set_passwords.iter().filter(is_equal);
+    let equal_passwords = Vec::from_iter(equal.map(convert::password_message));
+    let replaces = change.set_passwords.iter().filter_map(present).count() > equal_passwords.len();
     let outcome = if is_dry {
         dry_run(&confirmed, body).0
     } else {
@@ -55,7 +60,7 @@ pub async fn change(
     };
     let behind = match outcome {
         CommandOutcome::AccessChanged { .. } if is_dry => BTreeSet::new(),
-        CommandOutcome::AccessChanged { version } if takes_away(&change) => {
+        CommandOutcome::AccessChanged { version } if replaces || takes_away(&change) => {
             behind(context, version, deadline, |node, _| !shut_out.contains(&node)).await
         }
         CommandOutcome::AccessChanged { version } => {
@@ -82,6 +87,7 @@ pub async fn change(
     Ok(ChangeAccessResponse {
         what,
         nodes_behind: behind.into_iter().map(|node| catalogue.node_name(node)).collect(),
+        equal_passwords,
     })
 }
 
@@ -105,6 +111,7 @@ fn takes_away(change: &ChangeAccess) -> bool {
     } = change;
     *closed == Some(true)
         || !change.delete_passwords.is_empty()
+        || !change.forbid_certificates.is_empty()
         || delete_users.len() + revoke_grants.len() + end_tokens.len() + revoke_certificates.len()
             > 0
 }

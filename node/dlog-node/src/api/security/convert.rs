@@ -16,11 +16,12 @@ pub(super) fn quota_message(user: &str, quota: Quota) -> Option<v1::Quota> {
     produce.or(consume).map(|_| v1::Quota { user: user.to_owned(), produce, consume })
 }
 
-pub(super) fn password_message(Password { name, iterations, .. }: &Password) -> v1::Password {
+pub(super) fn password_message(Password { name, iterations, salt, .. }: &Password) -> v1::Password {
     v1::Password {
         user: name.user.clone(),
         mechanism: name.mechanism.clone(),
         iterations: *iterations,
+        salt: salt.0.clone().into(),
     }
 }
 
@@ -77,6 +78,8 @@ pub(super) fn command(
         set_quotas: request.set_quotas.into_iter().map(quota).collect(),
         revoke_grants: request.revoke_grants.iter().map(Grant::from).collect(),
         create_grants: request.create_grants.iter().map(Grant::from).collect(),
+        forbid_certificates: request.forbid_certificates,
+        allow_certificates: request.allow_certificates,
         end_tokens: request.revoke_tokens.into_iter().map(end).collect(),
         create_tokens: request.create_tokens.into_iter().map(token).collect(),
         revoke_certificates: request.revoke_certificates.into_iter().map(Vec::from).collect(),

@@ -23,6 +23,8 @@ pub struct UserFile {
     consume_quota: Option<u64>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     had_password: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allows_certificate: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -42,6 +44,7 @@ impl UserFile {
         UserFile {
             grants: user.grants.iter().map(grant).collect(),
             had_password: !user.passwords.is_empty(),
+            allows_certificate: user.allows_certificate,
             name: user.name,
             produce_quota: user.produce,
             consume_quota: user.consume,
@@ -51,6 +54,7 @@ impl UserFile {
     /// The cluster refuses a grant with words that this version doesn't know.
     fn add_to(&self, change: &mut ChangeAccessRequest) {
         change.create_users.extend((self.name != EVERY_USER).then(|| self.name.clone()));
+        change.allow_certificates.extend(self.allows_certificate.then(|| self.name.clone()));
         change.set_quotas.push(Quota {
             user: self.name.clone(),
             produce: self.produce_quota,

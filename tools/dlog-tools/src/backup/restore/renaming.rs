@@ -20,7 +20,7 @@ pub fn warn(archive: &Archive, plan: &TopicPlan) {
     if old != new && plan.topic.partitions.iter().any(is_encrypted) {
         out::note(format!(
             "warning: topic {old} has encrypted records, which stay bound to the name that they \
-             were written under; read them with: dlog consume {new} --decrypt-with KEY \
+             were written under; read them with: dlog consume {new} --decrypt-with KEY --trust PUBLIC \
              --from-topic {old}"
         ));
     }

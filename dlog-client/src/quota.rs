@@ -1,0 +1,37 @@
+//! A quota slows a client down. The time that it takes doesn't count against timeouts.
+
+use crate::client::Client;
+use crate::deadline::Deadline;
+use crate::error::Error;
+use dlog_core::error::ErrorReason;
+use std::sync::Once;
+use std::time::Duration;
+
+/// Says once in a process why it is slow.
+pub(crate) fn warn() {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        tracing::warn!("this user's quota slows the requests down; `dlog user quota` changes it");
+    });
+}
+
+impl Client {
+    /// Lets single requests wait as long as their user's quota demands, as streams do. Otherwise
+    /// they fail at their timeout. It isn't part of the stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn waiting_for_quota(mut self) -> Client {
+        self.waits_for_quota = true;
+        self
+    }
+
+    /// The deadline of a request whose latest attempt has failed with `error`.
+    pub(crate) fn deadline_after(&self, error: &Error, deadline: Deadline) -> Deadline {
+        if !self.waits_for_quota || error.detail().reason != Some(ErrorReason::Quota) {
+            return deadline;
+        }
+        warn();
+        let wait = Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into());
+        deadline.max(self.deadline().later_by(wait))
+    }
+}

@@ -1,0 +1,68 @@
+//! Commands delete, hide and reorder nothing without `--yes`, also without a terminal.
+
+use dlog_cluster_tests::{Cluster, Ran, Turn};
+
+fn dlog(cluster: &Cluster, line: &str) -> Ran {
+    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).run()
+}
+
+/// All that the refused commands could change.
+fn state(cluster: &Cluster) -> String {
+    let [export, defaults] = ["apply --export", "cluster defaults"]
+        .map(|line| dlog(cluster, line).expect_code(0).text().to_owned());
+    let queue = dlog(cluster, "queue describe q -o json").expect_code(0).json();
+    format!("{export} {defaults} {}", queue["ready"])
+}
+
+fn check(cluster: Cluster, further: &[(&str, &str)]) {
+    dlog(&cluster, "topic create old keyed plain jobs").expect_code(0);
+    dlog(&cluster, "topic create misplaced --partitions 4").expect_code(0);
+    dlog(&cluster, "topic create compacted --config cleanup.policy=compact").expect_code(0);
+    let keys = String::from_iter((0..20).map(|key| format!("{key}=v\n")));
+    for topic in ["keyed", "compacted", "misplaced -p 0", "jobs"] {
+        cluster.produce(&format!("{topic} --key-separator ="), keys.clone());
+    }
+    cluster.produce("plain", "1\n");
+    // One segment has old records, and a new one behind them.
+    cluster.produce("old --format json", "{\"value\":\"v\",\"timestamp\":1000}\n".repeat(7));
+    cluster.produce("old", "new\n");
+    dlog(&cluster, "queue create q --topic jobs").expect_code(0);
+
+    let risky = [
+        ("topic alter old --config retention.ms=1d", "7 records"),
+        ("topic alter plain --config retention.ms=7", "1 record"),
+        ("topic alter keyed --partitions 2", "older ones"),
+        ("topic alter compacted --partitions 2", "tombstone"),
+        ("topic alter misplaced --config kv.partitioner=murmur2", "key"),
+        ("queue create other --topic compacted", "compact"),
+        ("queue seek q --topic jobs --to latest", "20"),
+        ("topic alter jobs --config cleanup.policy=compact", "queue q"),
+        ("cluster defaults --config offsets.retention.minutes=1d", "offsets"),
+    ];
+    for (line, harm) in risky.iter().chain(further) {
+        let before = state(&cluster);
+        dlog(&cluster, line).expect_code(2).expect_says(&[harm, "--yes"]);
+        assert_eq!(state(&cluster), before, "{line}");
+        dlog(&cluster, &format!("{line} --yes")).expect_code(0);
+    }
+    for harmless in
+        ["topic alter plain --partitions 2", "topic alter keyed --config retention.ms=1d"]
+    {
+        dlog(&cluster, harmless).expect_code(0);
+    }
+    cluster.finish();
+}
+
+#[test]
+fn is_needed_without_logins() {
+    let turn = Turn::take("consent-open");
+    check(Cluster::start(&turn, 1), &[]);
+}
+
+#[test]
+fn is_needed_with_logins() {
+    let turn = Turn::take("consent-closed");
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    dlog(&cluster, "user create app --no-token").expect_code(0);
+    check(cluster, &[("user delete app", "app"), ("cluster open", "")]);
+}
