@@ -263,12 +263,15 @@ fn exact_lists_what_the_file_lacks_and_an_export_lacks_nothing() {
     apply(&cluster, FILE).ok();
     let exact = |file: &str| apply(&cluster, file).args(["--dry-run", "--exact"]);
     // A value that a new topic has too is no difference.
-    run(&cluster, "topic alter orders --config cleanup.policy=delete --config protected=false");
+    run(
+        &cluster,
+        "topic alter orders --config cleanup.policy=delete --config protected=false --yes",
+    );
     exact(FILE).ok();
     for line in [
         "topic create a.b --partitions 3 --config cleanup.policy=compact",
         "topic alter orders --config segment.bytes=2MiB",
-        "topic alter dead --partitions 2",
+        "topic alter dead --partitions 2 --yes",
         "kv create table",
         "cluster defaults --config retention.ms=30d",
         "topic create inheriting",
@@ -320,8 +323,7 @@ fn exact_lists_what_the_file_lacks_and_an_export_lacks_nothing() {
     empty.finish();
 
     run(&cluster, "queue alter mailer --paused");
-    run(&cluster, "apply --export").expect_says(&["queue mailer has share.delivery.pause.enable"]);
-    exact(exported.text()).run().expect_code(5);
+    exact(exported.text()).ok();
     cluster.finish();
 }
 
@@ -334,6 +336,7 @@ fn exports_and_finds_drift_without_logins() {
     run(&cluster, "topic alter t --config compression.type=");
     run(&cluster, "queue create q --topic t");
     run(&cluster, "queue alter q --paused");
+    assert!(run(&cluster, "queue list").text().contains("paused"));
     let export = run(&cluster, "apply --export");
     assert!(export.text().contains(r#""compression.type" = "producer""#), "{export}");
     assert!(!export.stderr.contains("users"), "{export}");

@@ -151,7 +151,7 @@ fn that_are_right_let_a_compacted_topic_expire_after_a_restart() {
     cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.wait_healthy();
-    cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=1s"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", TOPIC, "--config", "retention.ms=1s"]).ok();
     wait::until("it expires", wait::LONG, || {
         (partitions(&cluster.describe(TOPIC))[0]["log_start"] == 10).then_some(())
     });

@@ -289,7 +289,7 @@ fn tombstones_go_in_a_later_pass(cluster: &Cluster) {
         assert_eq!(topic.compact_all(cluster)["tombstones_below"], 0, "they are kept for a day");
         assert_eq!(topic.read(cluster, "n1"), [1, 2, 4]);
     }
-    cluster.dlog(["topic", "alter", topic.name, "--config", "delete.retention.ms=0"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", topic.name, "--config", "delete.retention.ms=0"]).ok();
     wait::until("the tombstone has gone", wait::LONG, || {
         (topic.compact_all(cluster)["tombstones_below"] == 3).then_some(())
     });
@@ -308,7 +308,9 @@ fn refusals_and_dry_runs_change_nothing(cluster: &Cluster) {
             .expect_code(1)
             .expect_says(&["cleanup.policy=compact"]);
     }
-    cluster.dlog(["topic", "alter", topic.name, "--config", "cleanup.policy=compact"]).ok();
+    cluster
+        .dlog(["topic", "alter", "--yes", topic.name, "--config", "cleanup.policy=compact"])
+        .ok();
     topic
         .compact(cluster)
         .args(["-p", "0", "-p", "1"])
@@ -322,7 +324,9 @@ fn refusals_and_dry_runs_change_nothing(cluster: &Cluster) {
         .expect_says(&["nothing was changed"]);
     let state = &planned.json()[0]["compaction"];
     assert!(state["to"] == 0 && state["running"] == false, "{state}");
-    cluster.dlog(["topic", "alter", topic.name, "--config", "min.compaction.lag.ms=1h"]).ok();
+    cluster
+        .dlog(["topic", "alter", "--yes", topic.name, "--config", "min.compaction.lag.ms=1h"])
+        .ok();
     assert_eq!(
         topic.compact(cluster).args(["--wait"]).ok().json()[0]["compaction"]["to"],
         0,

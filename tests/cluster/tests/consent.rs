@@ -28,7 +28,14 @@ fn check(cluster: Cluster, further: &[(&str, &str)]) {
     cluster.produce("old", "new\n");
     dlog(&cluster, "queue create q --topic jobs").expect_code(0);
 
+    dlog(&cluster, "topic create first second").expect_code(0);
+    let forgetful =
+        "queue create forgetful --topic keyed --dead-letter first --remember-dead=false";
+    dlog(&cluster, forgetful).expect_code(0);
+    dlog(&cluster, "queue create early --topic jobs --from @2999-01-01").expect_code(2);
+
     let risky = [
+        ("queue alter forgetful --dead-letter second", "letters in first"),
         ("topic alter old --config retention.ms=1d", "7 records"),
         ("topic alter plain --config retention.ms=7", "1 record"),
         ("topic alter keyed --partitions 2", "older ones"),

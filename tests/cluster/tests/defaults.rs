@@ -137,7 +137,7 @@ fn copies_take_none_and_backups_and_checks_carry_them() {
         let folder = turn.dir().join(name);
         source.dlog(["cluster", "backup"]).args([&folder]).args(flags).ok();
         let restore = || target.dlog(["cluster", "restore"]).args([&folder]).ok();
-        run(&target, "cluster defaults --config retention.ms=1 --config segment.bytes=1MiB");
+        run(&target, "cluster defaults --config retention.ms=1 --config segment.bytes=1MiB --yes");
         restore().expect_says(&["the cluster has its own", "--config partitions=3"]);
         assert_eq!(shape(&target, "restored"), shape(&source, "restored"));
         run(&target, remove_all);

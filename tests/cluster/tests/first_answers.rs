@@ -54,7 +54,7 @@ fn know_what_changed_while_the_node_was_down() {
     let doors: [(&str, Door); 3] = [("Kafka", by_kafka), ("gRPC", by_grpc), ("HTTP", by_http)];
     for (count, (name, door)) in (2..).zip(doors) {
         assert_eq!(cluster.nodes[0].terminate(), 0);
-        cluster.dlog(["topic", "alter", TOPIC, "--partitions", &count.to_string()]).ok();
+        cluster.dlog(["topic", "alter", "--yes", TOPIC, "--partitions", &count.to_string()]).ok();
         cluster.nodes[0].start();
         let told = wait::until("it answers", wait::LONG, || door(&cluster.nodes[0]));
         assert_eq!(told, count, "by {name}");

@@ -152,7 +152,7 @@ fn settings_that_contradict_are_refused(cluster: &Cluster) {
         ("topic create other --config retention.discard=new", "unlimited retention.bytes"),
         ("topic alter jobs --config retention.bytes=", "unlimited retention.bytes"),
         (
-            "topic alter jobs --config cleanup.policy=compact,delete",
+            "topic alter jobs --config cleanup.policy=compact,delete --yes",
             "cleanup.policy=compact,delete",
         ),
         ("topic alter jobs --config remote.storage.enable=true", "remote.storage.enable=true"),
@@ -163,8 +163,10 @@ fn settings_that_contradict_are_refused(cluster: &Cluster) {
     }
     run(cluster, "topic create once --config cleanup.policy=compact --config retention.bytes=1MiB")
         .expect_code(0);
-    let refused =
-        run(cluster, "topic alter once --config cleanup.policy= --config retention.discard=new");
+    let refused = run(
+        cluster,
+        "topic alter once --config cleanup.policy= --config retention.discard=new --yes",
+    );
     refused.expect_codes(&[1, 2]).expect_says(&["once was tiered or compacted"]);
 }
 
@@ -179,12 +181,15 @@ fn a_topic_above_its_bound_survives_changes_a_restart_and_a_restore() {
     };
     cluster.create_topic(TOPIC, 1, &["--config", "segment.bytes=64KiB"]);
     produce(&cluster, "0", &lines).expect_code(0);
-    run(&cluster, "topic alter jobs --config retention.discard=new --config retention.bytes=2KiB")
-        .expect_code(0);
+    run(
+        &cluster,
+        "topic alter jobs --config retention.discard=new --config retention.bytes=2KiB --yes",
+    )
+    .expect_code(0);
     produce(&cluster, "0", "a\n").expect_code(1);
     settings_that_contradict_are_refused(&cluster);
 
-    run(&cluster, "topic alter jobs --partitions 2").expect_code(0);
+    run(&cluster, "topic alter jobs --partitions 2 --yes").expect_code(0);
     let body = r#"[{"value":"a","partition":0},{"value":"b","partition":1}]"#;
     let reply = Http::to(&cluster.nodes[0]).ask(
         "POST /v1/topics/jobs/records",
@@ -211,10 +216,13 @@ fn a_topic_above_its_bound_survives_changes_a_restart_and_a_restore() {
     assert_eq!(cluster.consume(TOPIC, None).len(), 201);
     produce(&cluster, "0", "a\n").expect_code(1).expect_says(&["topic_full"]);
 
-    run(&cluster, "topic alter jobs --config retention.bytes=1MiB").expect_code(0);
+    run(&cluster, "topic alter jobs --config retention.bytes=1MiB --yes").expect_code(0);
     produce(&cluster, "0", "a\n").expect_code(0);
-    run(&cluster, "topic alter jobs --config retention.discard=old --config retention.bytes=2KiB")
-        .expect_code(0);
+    run(
+        &cluster,
+        "topic alter jobs --config retention.discard=old --config retention.bytes=2KiB --yes",
+    )
+    .expect_code(0);
     produce(&cluster, "0", &lines).expect_code(0);
     wait::until("retention deletes by size again", wait::LONG, || {
         (number(&cluster.describe(TOPIC)["partitions"][0]["log_start"]) > 0).then_some(())

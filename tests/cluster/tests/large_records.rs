@@ -73,7 +73,8 @@ fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
     assert_reads(&cluster, "dead --follow -n 1", &[&large]);
 
     // What is stored outlives the setting.
-    dlog(&cluster, "topic alter t --config cleanup.policy=compact --config max.batch.bytes=").ok();
+    dlog(&cluster, "topic alter t --config cleanup.policy=compact --config max.batch.bytes= --yes")
+        .ok();
     dlog(&cluster, "topic compact t --wait").ok();
     let kept = [&large, &same, "small", &large];
     assert_reads(&cluster, "t", &kept);

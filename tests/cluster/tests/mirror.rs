@@ -249,8 +249,8 @@ fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
     drop(producing);
 
     for line in [
-        "topic alter t --partitions 3",
-        "topic alter t --config retention.ms=1h",
+        "topic alter t --partitions 3 --yes",
+        "topic alter t --config retention.ms=1h --yes",
         "topic create new",
     ] {
         run(&source, line);

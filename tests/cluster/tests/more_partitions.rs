@@ -60,7 +60,7 @@ fn new_partitions_are_written_and_followed_and_nothing_is_lost() {
     let plan = cluster.dlog(["topic", "alter", TOPIC, "--partitions", &more, "--dry-run"]).ok();
     assert_eq!(plan.text().lines().count(), 1 + (AFTER - BEFORE) as usize, "{plan}");
     cluster
-        .dlog(["topic", "alter", TOPIC, "--partitions", &more])
+        .dlog(["topic", "alter", "--yes", TOPIC, "--partitions", &more])
         .ok()
         .expect_says(&["5 partitions", "had 2"]);
     let to_the_end = async {
@@ -76,7 +76,7 @@ fn new_partitions_are_written_and_followed_and_nothing_is_lost() {
     assert_eq!(all, (0..sent).collect::<Vec<_>>(), "each once");
     assert!(found.values().all(|numbers| numbers.is_sorted()), "in order within a partition");
     assert!(found.keys().any(|(_, partition)| *partition >= BEFORE), "{:?}", found.keys());
-    let fewer = cluster.dlog(["topic", "alter", TOPIC, "--partitions", "3"]).run();
+    let fewer = cluster.dlog(["topic", "alter", "--yes", TOPIC, "--partitions", "3"]).run();
     fewer.expect_code(1).expect_says(&["there can only be more"]);
     cluster.finish();
 }

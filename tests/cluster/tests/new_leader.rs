@@ -145,7 +145,7 @@ fn answers_with_all_acknowledged_records() {
     let mut cluster = Cluster::start_with(&turn, 1, &["--shards", "2"]);
     let names = QUESTIONS.map(|(name, _)| name);
     dlog(&cluster, &format!("topic create {} --partitions {PARTITIONS}", names.join(" ")));
-    dlog(&cluster, "topic alter compact --config cleanup.policy=compact");
+    dlog(&cluster, "topic alter compact --config cleanup.policy=compact --yes");
     dlog(&cluster, "queue create take --topic take");
     dlog(&cluster, "queue create counts --topic counts");
     dlog(&cluster, "group seek lags --topic lags --to earliest");

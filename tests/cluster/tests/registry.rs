@@ -78,7 +78,7 @@ impl Api {
 /// Removes the overwritten records of `_schemas`, and then its tombstones.
 fn compact(cluster: &Cluster) {
     crate::gaps::run(cluster, "topic alter _schemas --config protected=false");
-    crate::gaps::run(cluster, "topic alter _schemas --config delete.retention.ms=0");
+    crate::gaps::run(cluster, "topic alter _schemas --config delete.retention.ms=0 --yes");
     wait::until("the tombstones are gone", wait::LONG, || {
         crate::gaps::run(cluster, "topic compact _schemas --wait --timeout 60s");
         let has_none = |node: &Node| {

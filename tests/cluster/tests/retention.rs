@@ -237,7 +237,7 @@ fn by_age_since_they_came() {
         cluster.nodes.iter().map(Node::name).find(|name| *name != leader).expect("two of three");
     cluster.dlog(["partition", "move", &format!("{TOPIC}/0"), "--replicas", other, "--wait"]).ok();
     assert_eq!(offsets(&cluster).len(), 2001);
-    cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=1h"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", TOPIC, "--config", "retention.ms=1h"]).ok();
     wait::until("they go", wait::LONG, || {
         let partition = partitions(&cluster.describe(TOPIC)).remove(0);
         (partition["leader"] == other && partition["log_start"] == 2001).then_some(())

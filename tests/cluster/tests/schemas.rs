@@ -105,6 +105,7 @@ fn http_decodes_in_the_order_asked_for_and_with_the_callers_permissions() {
 fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() {
     let turn = Turn::take("schemas-add");
     let cluster = Cluster::start(&turn, 3);
+    cluster.dlog("schema config s --compatibility NONE --timeout 60s".split(' ')).ok();
     let add = |subject: &str, number: u32| {
         let line = format!("schema add {subject} - -o json --timeout 60s");
         cluster.dlog(line.split(' ')).stdin(ORDER.replace("Order", &format!("Order{number}")))
@@ -124,7 +125,7 @@ fn that_are_added_at_once_get_one_id_each_and_none_is_added_beside_a_registry() 
     );
     assert_eq!(ids, [1, 2, 3, 4].into());
     assert_eq!(add("other", 3).ok().json()["id"], answers[7]["id"]);
-    add("other", 2).ok().expect_says(&[
+    add("other", 2).run().expect_code(1).expect_says(&[
         "can't read the records of version 1 of subject other",
         "Order2 can't read",
     ]);

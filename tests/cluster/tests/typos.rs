@@ -33,7 +33,8 @@ fn a_change_counts_what_it_deletes_and_a_restore_keeps_it() {
     assert_eq!(cluster.describe("t")["config"]["retention.ms"], "2592000000");
 
     run(&cluster, &format!("cluster backup {backup}"));
-    run(&cluster, "topic alter t --config retention.ms=30").expect_says(&["deletes 100 records"]);
+    run(&cluster, "topic alter t --config retention.ms=30 --yes")
+        .expect_says(&["deletes 100 records"]);
     wait::until("they are gone", wait::LONG, || {
         cluster.dlog(["consume", "t"]).run().stdout.is_empty().then_some(())
     });

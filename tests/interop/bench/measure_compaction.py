@@ -112,7 +112,7 @@ def fill(nodes, topic, path):
 
 
 def start_pass(nodes, topic):
-    dlog(nodes.servers, "topic", "alter", topic, "--config", "min.compaction.lag.ms=0")
+    dlog(nodes.servers, "topic", "alter", "--yes", topic, "--config", "min.compaction.lag.ms=0")
     dlog(nodes.servers, "topic", "compact", topic)
 
 

@@ -113,7 +113,7 @@ class Exports(Exporting):
     def test_a_partition_without_a_file_loses_nothing_in_silence(self):
         self.topic("late", lines({"n": 0}), "--partitions 2", "-p 0")
         self.export("late late")
-        self.dlog("topic alter late --partitions 3")
+        self.dlog("topic alter late --partitions 3 --yes")
         for partition in [1, 2]:
             self.dlog(f"produce late -p {partition}", stdin=lines(*[{"n": 1}] * 100))
             self.dlog(f"topic trim late -p {partition} --to {80 + 10 * partition} --yes")
@@ -165,7 +165,7 @@ class Exports(Exporting):
         until(lambda: self.column("live", "n") == [0], "what exists is exported at once")
         self.nodes.start_again(self.nodes.kill("n1"))
         self.dlog("produce live", stdin=lines({"n": 1}, {"n": 2}, {"n": 3}))
-        self.dlog("topic alter live --partitions 2")
+        self.dlog("topic alter live --partitions 2 --yes")
         self.dlog("produce live -p 1", stdin=lines({"n": 4}, {"n": 5}))
         until(lambda: self.column("live", "n") == [0, 1, 2, 4, 5], "the full files are written")
         exporter.terminate()

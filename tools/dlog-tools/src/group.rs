@@ -139,14 +139,18 @@ async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
                 .await;
         headings.push("DEAD");
         for (index, queue) in described.into_iter().enumerate() {
+            let is_paused = queue.as_ref().is_ok_and(|it| it.is_paused);
             let (dead, is_incomplete) =
                 queue.map_or((None, true), |it| (it.dead_waiting, it.is_dead_incomplete));
             json[index]["dead_waiting"] = dead.into();
             json[index]["dead_incomplete"] = is_incomplete.into();
             let more = if is_incomplete { "+" } else { "" };
             rows[index].push(dead.map_or_else(|| "-".to_owned(), |count| format!("{count}{more}")));
-            // Kafka's word means that it has no workers, and not that it has no jobs.
-            if groups[index].state() == dlog_client::v1::GroupState::Empty {
+            json[index]["paused"] = is_paused.into();
+            if is_paused {
+                rows[index][state] = "paused".to_owned();
+            } else if groups[index].state() == dlog_client::v1::GroupState::Empty {
+                // Kafka's word means that it has no workers, and not that it has no jobs.
                 rows[index][state] = "idle".to_owned();
             }
         }

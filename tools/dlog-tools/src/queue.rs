@@ -235,6 +235,12 @@ impl ChangeArgs {
         settings.ordered = self.ordered;
         settings.delay_max = self.delay_max;
         settings.paused = self.paused;
+        if matches!(self.from, Some(From::At(time)) if time > units::now_ms()) {
+            return Err(ExitError::usage(
+                "--from is in the future, but each new record would be a job at once; give --from \
+                 latest, and perhaps --paused",
+            ));
+        }
         // An earlier `--from` was meant for the topics of its own command.
         settings.from =
             (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
@@ -245,6 +251,17 @@ impl ChangeArgs {
         }
         Ok(settings)
     }
+}
+
+/// A queue that doesn't remember its dead jobs finds them only in its dead-letter topic.
+fn hidden_letters(before: &QueueDescription, settings: &QueueSettings) -> Option<String> {
+    let old = before.dead_letter.as_ref()?;
+    (before.dead_waiting.is_none() && settings.dead_letter.as_ref()? != old).then(|| {
+        format!(
+            "warning: `dlog queue retry` misses the letters in {old}, until that is the \
+             dead-letter topic again"
+        )
+    })
 }
 
 fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
@@ -276,6 +293,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         risks.extend(
             before.iter().filter_map(|it| queue_losses::warning_of_lower_limit(it, &settings)),
         );
+        risks.extend(before.iter().filter_map(|it| hidden_letters(it, &settings)));
         if confirm::warn(risks) {
             confirm::consent(args.confirm.yes, &format!("Let queue {shown} lose such jobs?"))
                 .await?;
@@ -292,17 +310,6 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 .await
                 .with_context(|| format!("can't alter queue {shown}"))?;
             out::note(format!("altered queue {shown}"));
-            let before =
-                before.filter(|it| it.dead_waiting.is_none() && args.dead_letter.is_some());
-            if let Some(old) = before
-                .and_then(|it| it.dead_letter)
-                .filter(|old| Some(old) != args.dead_letter.as_ref())
-            {
-                out::note(format!(
-                    "warning: `dlog queue retry` misses the letters in {old}, until that is the \
-                     dead-letter topic again"
-                ));
-            }
         }
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
@@ -310,12 +317,6 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                 "in {topic} it goes on at the offsets that {shown} had; `{seek} --to START` moves \
                  them"
             ));
-        }
-        if matches!(args.from, Some(From::At(time)) if time > units::now_ms()) {
-            out::note(
-                "warning: --from is in the future, so the queue begins at the end, and each new \
-                 record is a job",
-            );
         }
         note_retention(&admin, args.dead_letter.as_deref().unwrap_or_default()).await;
         if args.delay_max.is_some() || !topics.is_empty() {

@@ -4,7 +4,6 @@
 use super::admission::{self, NotAdmitted, Origin};
 use super::{lookup, transactions};
 use crate::auth::{Caller, Direction, Operation, Permission};
-use crate::base::clock::wall_clock;
 use crate::base::errors::{invalid_argument, shutting_down};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
 use crate::shard::replicas::ReplicaHandle;
@@ -245,7 +244,7 @@ pub fn check(
         check_transaction(context, caller, submission).map_err(refused)?;
     }
     caller.charge(Direction::Produce, submission.batch.len());
-    let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
+    let append_time = append_time(context, topic);
     let rule = lookup::key_rule(topic, submission.partition);
     Ok((Checked { append_time, rule, ..Checked::new(&catalogue, topic, log, origin) }, header))
 }
@@ -263,7 +262,7 @@ pub(super) async fn submit_own(
     check_leader(context, &catalogue, log)?;
     let header = dlog_core::batch::validate_records(&batch)
         .map_err(|error| invalid_argument(error.to_string()))?;
-    let append_time = (topic.settings.timestamp_type() == TimestampType::Append).then(wall_clock);
+    let append_time = append_time(context, topic);
     let checked = Checked { append_time, ..Checked::new(&catalogue, topic, log, Origin::Producer) };
     let batch = admission::compress(header, batch, checked.codec, deadline).await?;
     let topic = TopicRef::Id(topic.topic);
@@ -474,4 +473,10 @@ fn unexpected(reply: Reply) -> ErrorDetail {
          report it"
     );
     ErrorDetail::unknown(ErrorCode::Internal, Stage::Replication, text)
+}
+
+/// The leader's own clock may be wrong, and the next leader's times would then go back.
+fn append_time(context: &NodeContext, topic: &TopicInfo) -> Option<TimestampMs> {
+    let is_stamped = topic.settings.timestamp_type() == TimestampType::Append;
+    is_stamped.then(|| context.clock_agreement.best_guess())
 }

@@ -113,7 +113,8 @@ async fn the_status_of_a_deletion_is_read_in_every_cloud() {
                  HTTP/1.1 {status} hunter\r\nContent-Length: 0\r\n\r\n--b--\r\n"
             );
             let answer = if scheme == "az" { (202, batch.as_str()) } else { (status, "") };
-            let (store, server) = store(scheme, &[answer]);
+            // The library repeats a request once if the store is busy.
+            let (store, server) = store(scheme, &vec![answer; if answer.0 == 503 { 2 } else { 1 }]);
             let result = store.delete("k").await;
             let is_right = match status {
                 404 => result.is_ok(),

@@ -42,7 +42,7 @@ fn added_partitions_are_saved_and_restored() {
     run(&source, "backup", &dir, &[]).expect_code(0);
     run(&target, "restore", &dir, &[]).expect_code(0);
 
-    dlog(&source, "topic alter t --partitions 3").ok();
+    dlog(&source, "topic alter t --partitions 3 --yes").ok();
     dlog(&source, "produce t -p 2").stdin("b\nc\n").ok();
     assert_eq!(read(&source, "t -p 2 --group g -n 1"), "2:b");
     run(&source, "restore", &dir, &["--dry-run"])
@@ -60,7 +60,7 @@ fn added_partitions_are_saved_and_restored() {
 
     // More partitions would move the keys of whoever writes to the second cluster.
     dlog(&target, "produce t -p 0").stdin("own\n").ok();
-    dlog(&source, "topic alter t --partitions 4").ok();
+    dlog(&source, "topic alter t --partitions 4 --yes").ok();
     run(&source, "backup", &dir, &[]).expect_code(0);
     let refused = run(&target, "restore", &dir, &[])
         .expect_code(11)

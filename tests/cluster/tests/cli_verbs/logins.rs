@@ -35,14 +35,14 @@ const LOCAL: [&str; 20] = [
 /// All other commands, in an order that works. `ME` is a name of this round, `./` its folder.
 const REMOTE: &[&str] = &[
     "topic create ME",
-    "topic alter ME --partitions 2",
+    "topic alter ME --partitions 2 --yes",
     "produce ME -p 1",
     "consume ME --group ME",
     "offsets ME",
     "topic list",
     "topic describe ME",
     "topic trim ME -p 1 --to 1 --yes",
-    "topic alter ME --config cleanup.policy=compact",
+    "topic alter ME --config cleanup.policy=compact --yes",
     "topic compact ME -p 0",
     "group list",
     "group describe ME",

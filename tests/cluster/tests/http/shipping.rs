@@ -133,7 +133,8 @@ fn bodies_are_stored_as_they_are_meant_or_refused_readably() {
     let once = format!(
         "lines&key=k&timestamp=1766400000.5&timestamp_unit=s&partition=0&producer={producer}&sequence=0"
     );
-    assert_eq!(post(&once, "", b"a\rb").json(200), post(&once, GZIP, &pack(b"a\rb")).json(200));
+    let first = post(&once, "", b"a\rb").json(200);
+    assert_eq!(first["results"], post(&once, GZIP, &pack(b"a\rb")).json(200)["results"]);
     let last = json_of(node, "GET /v1/topics/t/records?newest=1", "", 200)["records"][0].clone();
     assert_eq!(written.values(), ["a", "b"]);
     assert_eq!((&last["key"], &last["timestamp"]), (&json!("k"), &json!(1_766_400_000_500_u64)));

@@ -30,7 +30,7 @@ fn compact_some(life: &mut Life, purges: bool) {
     let policy = "--config cleanup.policy=compact,delete";
     full::discard_old_for(life, name, policy);
     life.step(format!(
-        "topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep}"
+        "topic alter {name} {policy} --config {LAG}=0 --config delete.retention.ms={keep} --yes"
     ));
     life.topic(name).partitions.iter_mut().for_each(|partition| remove_replaced(partition, purges));
     if life.random.below(3) == 0 {
@@ -44,7 +44,7 @@ fn compact_some(life: &mut Life, purges: bool) {
         life.user(&format!("topic compact {name} --wait --timeout 60s")).ok();
         check_replicas(life, &before)
     });
-    life.step(format!("topic alter {name} --config {LAG}={NEVER_MS}"));
+    life.step(format!("topic alter {name} --config {LAG}={NEVER_MS} --yes"));
     life.topic(name).settings.insert(LAG, NEVER_MS);
     encryption::read_over_gaps(life, name);
 }

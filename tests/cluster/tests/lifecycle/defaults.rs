@@ -10,26 +10,26 @@ pub fn set_short_retention(life: &mut Life) {
     life.some_topic();
     life.start_all();
     life.step(
-        "cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s".into(),
+        "cluster defaults --config retention.ms=1 --config partitions=2 --timeout 60s --yes".into(),
     );
-    life.step("cluster defaults --config offsets.retention.minutes=90d".into());
+    life.step("cluster defaults --config offsets.retention.minutes=90d --yes".into());
     life.step(
         "cluster defaults --config replication.throttled.rate=20MiB --config leader.racks=a".into(),
     );
     nodes::kill_all(life);
     life.step("topic create brief --timeout 60s".into());
-    life.step("topic alter brief --config retention.ms=1d".into());
+    life.step("topic alter brief --config retention.ms=1d --yes".into());
     life.step("topic alter brief --config retention.ms=inherit --yes".into());
     assert_eq!(life.cluster().describe("brief")["config"]["retention.ms"], "1");
-    life.step("topic alter brief --config retention.ms=1d".into());
-    life.step("cluster defaults --config retention.ms=2".into());
+    life.step("topic alter brief --config retention.ms=1d --yes".into());
+    life.step("cluster defaults --config retention.ms=2 --yes".into());
     Client::new(life).reset_retention("brief");
     assert_eq!(
         life.cluster().describe("brief")["config"]["retention.ms"],
         "2",
         "Kafka's reset takes the present default"
     );
-    life.step("cluster defaults --config retention.ms=1".into());
+    life.step("cluster defaults --config retention.ms=1 --yes".into());
     life.step("topic alter brief --config protected=true".into());
     life.admin("topic delete brief --yes").run().expect_code(11);
     life.step("topic alter brief --config protected=".into());

@@ -42,7 +42,7 @@ pub fn fill(life: &mut Life) {
 fn set_bound(life: &mut Life, name: &str, bytes: u64) {
     // This step counts the bytes that it sends, so they must be stored as they are.
     let flags = "--config retention.discard=new --config compression.type=producer";
-    life.step(format!("topic alter {name} {flags} --config retention.bytes={bytes}"));
+    life.step(format!("topic alter {name} {flags} --config retention.bytes={bytes} --yes"));
     life.topic(name).discards_new = true;
     life.topic(name).settings.insert("retention.bytes", bytes);
 }
@@ -114,7 +114,7 @@ fn trim_and_fill_again(life: &mut Life, name: &str, number: u32) {
 /// Prepares a topic for a setting that is refused together with `retention.discard=new`.
 pub fn discard_old_for(life: &mut Life, name: &str, config: &str) {
     if life.topics[name].discards_new {
-        life.user(&format!("topic alter {name} {config}"))
+        life.user(&format!("topic alter {name} {config} --yes"))
             .run()
             .expect_codes(&[1, 2])
             .expect_says(&["retention.discard"]);
@@ -123,6 +123,6 @@ pub fn discard_old_for(life: &mut Life, name: &str, config: &str) {
 }
 
 pub fn discard_old(life: &mut Life, name: &str) {
-    life.step(format!("topic alter {name} --config retention.discard="));
+    life.step(format!("topic alter {name} --config retention.discard= --yes"));
     life.topic(name).discards_new = false;
 }

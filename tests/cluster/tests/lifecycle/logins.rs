@@ -65,7 +65,7 @@ pub fn each_way(life: &mut Life) {
         .json(200);
 }
 
-/// `dlog apply` makes a user once, and from then on finds no difference.
+/// `dlog apply` makes a user, replaces its password, and then finds no difference.
 pub fn declared_user(life: &mut Life) {
     let Some(by_token) = life.user_login() else { return };
     let (node, anonymous) = (life.some_node(), Login::new(by_token.ca(), None).ok());
@@ -74,12 +74,15 @@ pub fn declared_user(life: &mut Life) {
     if !file.exists() {
         let text = "[users.declared]\nread = ['*']\nconsume = '1GiB'\npassword_env = 'PASSWORD'\n";
         std::fs::write(&file, text).expect("our own folder");
-        apply("").env("PASSWORD", PASSWORD).ok();
+    }
+    for password in ["a replaced one", PASSWORD] {
+        // A node that is down can't confirm that it has closed the old password's connections.
+        apply("").env("PASSWORD", password).run().expect_codes(&[0, 3]);
     }
     wait::until_ok("the declared user logs in, and is as declared", wait::LONG, || {
         let mut kafka = Kafka::with_login(&life.cluster().nodes[node], anonymous.as_ref());
         kafka.log_in("SCRAM-SHA-512", "declared", PASSWORD)?;
-        let planned = apply("--dry-run").run();
+        let planned = apply("--dry-run").env("PASSWORD", PASSWORD).run();
         if planned.code == Some(0) { Ok(()) } else { Err(planned.to_string()) }
     });
 }

@@ -68,13 +68,13 @@ pub fn grow(life: &mut Life) {
 
 pub fn add_partition(life: &mut Life, name: &str) {
     let count = life.topics[name].partitions.len() + 1;
-    life.step(format!("topic alter {name} --partitions {count}"));
+    life.step(format!("topic alter {name} --partitions {count} --yes"));
     life.topic(name).partitions.resize_with(count, Partition::default);
 }
 
 pub fn alter(life: &mut Life) {
     let (name, (setting, value)) = (life.some_topic().name, life.pick(&SETTINGS));
-    life.step(format!("topic alter {name} --config {setting}={value}"));
+    life.step(format!("topic alter {name} --config {setting}={value} --yes"));
     life.topic(name).settings.insert(setting, value);
 }
 
@@ -109,7 +109,7 @@ pub fn trim(life: &mut Life) {
 pub fn expire(life: &mut Life) {
     let topic = life.some_topic();
     let name = topic.name;
-    life.step(format!("topic alter {name} --config retention.ms=1"));
+    life.step(format!("topic alter {name} --config retention.ms=1 --yes"));
     wait::until_ok("retention has taken all records", wait::LONG, || {
         let offsets = life.admin(&format!("offsets {name} -o json")).ok().json();
         let is_empty =

@@ -16,7 +16,7 @@ const PRODUCERS_PER_ROUND: i64 = 20;
 /// All periods end within the first third of an hour.
 fn create_topics(cluster: &Cluster) {
     let periods = "--config offsets.retention.minutes=10 --config producer.id.expiration.ms=15m";
-    dlog(cluster, &format!("cluster defaults {periods}")).ok();
+    dlog(cluster, &format!("cluster defaults {periods} --yes")).ok();
     for (topic, partitions) in [("orders", 1), ("jobs", 1), ("visitors", 1), ("bulk", 8)] {
         cluster.create_topic(topic, partitions, &["--config", "retention.ms=5m"]);
     }

@@ -49,7 +49,7 @@ impl Year {
             );
         }
         let year = Year { cluster, calendar, store, month: 0 };
-        year.run("cluster defaults --config offsets.retention.minutes=35d");
+        year.run("cluster defaults --config offsets.retention.minutes=35d --yes");
         year.run("kv create table");
         year.run("queue create work --topic jobs");
         dlog(&year.cluster, "user create app --role admin")

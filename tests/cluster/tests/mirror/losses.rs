@@ -65,7 +65,7 @@ fn every_command_tells_what_only_the_source_has_or_had() {
         produce(&source, topic, 0..100);
         run(&source, &format!("topic trim {topic} -p 0 --to 50 --yes"));
     }
-    run(&source, "topic alter grown --partitions 2");
+    run(&source, "topic alter grown --partitions 2 --yes");
     run(&source, "topic create absent");
     for topic in ["absent", "grown", "trimmed"] {
         mirror(&source, &target, &format!("verify --topic {topic}")).expect_code(5);

@@ -89,7 +89,7 @@ fn an_offline_partition_holds_up_no_other_topic_or_group() {
     source.create_topic("sound", 1, &[]);
     run(&source, "consume sound --group g");
     mirror(&source, &standby, "run --once").expect_code(0);
-    run(&source, "topic alter frail --config retention.ms=1h");
+    run(&source, "topic alter frail --config retention.ms=1h --yes");
     let dead = source.index_of(&source.leader_of("frail", 0));
     source.nodes[dead].kill();
     produce(&source, "sound", 0..10);

@@ -41,8 +41,8 @@ fn a_topic_whose_history_parts_is_stopped_and_keeps_its_records() {
     skip(&source, "rewritten", 3..4);
     produce(&source, "rewritten", 21..30);
     run(&source, "topic trim rewritten -p 0 --to 1 --yes");
-    run(&source, "topic alter lower rewritten --config retention.ms=1h");
-    run(&source, "topic alter rewritten --partitions 2");
+    run(&source, "topic alter lower rewritten --config retention.ms=1h --yes");
+    run(&source, "topic alter rewritten --partitions 2 --yes");
     run(&source, "topic delete deleted recreated --yes");
     run(&source, "topic create recreated");
     produce(&source, "adopted", 2..3);
@@ -98,11 +98,11 @@ fn a_full_copy_follows_a_higher_limit() {
     run(&source, "topic create t --config retention.bytes=16KiB");
     produce(&source, "t", 0..5000);
     mirror(&source, &target, "run --once").expect_code(0);
-    run(&target, "topic alter t --config retention.discard=new");
+    run(&target, "topic alter t --config retention.discard=new --yes");
     produce(&source, "t", 0..1);
     let running = start_mirror(&source, &target, &turn.dir().join("mirror"));
     wait::until("it is refused", wait::LONG, || running.stderr().contains("is full").then_some(()));
-    run(&source, "topic alter t --config retention.bytes=1GiB");
+    run(&source, "topic alter t --config retention.bytes=1GiB --yes");
     wait::until("it goes on", wait::LONG, || {
         (offsets(&target, "t")[0]["high_watermark"] == 5001).then_some(())
     });

@@ -40,7 +40,7 @@ fn a_cached_topic_hides_neither_added_partitions_nor_its_successor() {
         offsets.expect("offsets").iter().map(|one| one.high_watermark).collect()
     };
     let grow = |partition: u32| {
-        run(&cluster, &format!("topic alter t --partitions {}", partition + 1));
+        run(&cluster, &format!("topic alter t --partitions {} --yes", partition + 1));
         write(&cluster, partition, 0..1);
     };
     let id = cluster.describe("t")["id"].as_u64().expect("an id");

@@ -41,7 +41,7 @@ fn a_cursor_finds_added_partitions() {
     let mut running = follow(&cluster, "", "");
     let id = running.event().0;
 
-    run(&cluster, "topic alter t --partitions 2");
+    run(&cluster, "topic alter t --partitions 2 --yes");
     cluster.dlog(["produce", "t", "-p", "1"]).stdin("7\n").ok();
     assert_eq!(page(&cluster, &format!("from={all}")).0, [7]);
     assert_eq!(page(&cluster, "").0, [0, 1, 7]);

@@ -70,7 +70,7 @@ fn lag_counts_the_partitions_that_a_group_has_not_begun() {
             .any(|row| row.split_whitespace().take(5).eq(["t", "1", "-", "100", "100"]))
     );
 
-    run(&cluster, "topic alter t --partitions 3");
+    run(&cluster, "topic alter t --partitions 3 --yes");
     write(&cluster, 2, 200..205);
     run(&cluster, "topic trim t -p 1 --to 40 --yes");
     assert_eq!(commit(&cluster.nodes[0], "g", 1, -1), 0);

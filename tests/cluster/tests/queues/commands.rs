@@ -50,7 +50,7 @@ fn each_verdict_has_its_effect_and_an_old_receipt_has_none() {
     ok(&cluster, &format!("queue accept q {}", receipts(&again)));
     assert_eq!(describe(&cluster)["partitions"][0]["start"], 3);
     assert_eq!(ok(&cluster, "queue list -o json").json()[0]["protocol"], "queue");
-    ok(&cluster, "queue seek q --topic t --to 3");
+    ok(&cluster, "queue seek q --topic t --to 3 --yes");
     assert_eq!(numbers(&take(&cluster, "-n 9")), [3, 4]);
     cluster.finish();
 }
@@ -111,7 +111,7 @@ fn a_queue_begins_where_its_topic_ended_when_it_was_added() {
     let turn = Turn::take("queue-starts");
     let cluster = with_queue(&turn, 3, "--from latest");
     cluster.produce_numbers("t", 3..4);
-    ok(&cluster, "topic alter t --partitions 2");
+    ok(&cluster, "topic alter t --partitions 2 --yes");
     cluster.produce_numbers("t -p 1", 4..5);
     let mut jobs = numbers(&take(&cluster, "-n 9 --timeout 60s"));
     jobs.extend(numbers(&take(&cluster, "-n 9")));

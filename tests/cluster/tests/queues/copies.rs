@@ -88,7 +88,7 @@ fn a_seek_keeps_finished_jobs_or_counts_them() {
         ok(&cluster, &format!("{verb} seek q --topic t --to 2 --dry-run"))
             .expect_says(&["up to 3 finished jobs"]);
     }
-    assert!(!ok(&cluster, "queue seek q --topic t --to 5").stderr.contains("redelivered"));
+    assert!(!ok(&cluster, "queue seek q --topic t --to 5 --yes").stderr.contains("redelivered"));
     assert_eq!(numbers(&take(&cluster, "-n 9")), [6, 7]);
     cluster.finish();
 }

@@ -169,7 +169,7 @@ fn a_trim_that_moves_the_start_of_the_bookkeeping_settles_no_letter() {
     write_letters(&cluster, "q", "-p 0", 3);
     // So version 0.6 notes that it has sent the first.
     ok(&cluster, "queue create q.retried --topic failed");
-    ok(&cluster, "queue seek q.retried --topic failed --to 1");
+    ok(&cluster, "queue seek q.retried --topic failed --to 1 --yes");
     reject_next(&cluster, "q", 2);
     await_dead_waiting(&cluster, 4);
     ok(&cluster, "topic trim failed --to 4 --yes");

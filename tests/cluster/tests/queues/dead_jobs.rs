@@ -134,11 +134,14 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
 
     cluster.dlog(["produce", "t", "-p", "1"]).stdin("x".repeat(5_000)).ok();
     settle(&cluster, "accept", &take(&cluster, "-n 9"));
-    ok(&cluster, "topic alter t --config retention.bytes=4KiB --config retention.discard=new");
+    ok(
+        &cluster,
+        "topic alter t --config retention.bytes=4KiB --config retention.discard=new --yes",
+    );
     dlog(&cluster, "queue retry q --dead")
         .expect_code(1)
         .expect_says(&["retried 0", "were not sent"]);
-    ok(&cluster, "topic alter t --config retention.bytes=1MiB");
+    ok(&cluster, "topic alter t --config retention.bytes=1MiB --yes");
     ok(&cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 2"]);
     ok(&cluster, "queue retry q --dead").expect_says(&["retried 0"]);
     let again = take(&cluster, &format!("-n 9 --any-producer --decrypt-with {key}"));
@@ -153,7 +156,7 @@ fn in_a_topic_open_and_go_back_to_their_partitions_once_these_take_them() {
 fn of_a_compacted_topic_replace_no_newer_value_unasked() {
     let turn = Turn::take("queue-overwrite");
     let cluster = with_queue(&turn, 0, "--dead-letter failed --remember-dead false --lock 1h");
-    ok(&cluster, "topic alter t --config cleanup.policy=compact");
+    ok(&cluster, "topic alter t --config cleanup.policy=compact --yes");
     cluster.produce_numbers("t --key k", 0..1);
     settle(&cluster, "reject", &take(&cluster, ""));
     await_counts(&cluster, &[("dead", 1)]);

@@ -44,11 +44,14 @@ fn a_job_waits_or_dies_unless_its_queue_ignores_the_header() {
 fn the_default_limit_is_stored_once_and_blocks_nothing() {
     let turn = Turn::take("queue-default-limit");
     let cluster = with_queue(&turn, 0, "");
-    assert_eq!(describe(&cluster)["delay_max_ms"], 7 * DAY_MS);
+    assert_eq!(describe(&cluster)["settings"]["delay_max_ms"], 7 * DAY_MS);
     ok(&cluster, "topic create brief --config retention.ms=2d");
     ok(&cluster, "queue create half --topic brief");
     ok(&cluster, "topic alter brief --config retention.ms=4d");
-    assert_eq!(ok(&cluster, "queue describe half -o json").json()["delay_max_ms"], DAY_MS);
+    assert_eq!(
+        ok(&cluster, "queue describe half -o json").json()["settings"]["delay_max_ms"],
+        DAY_MS
+    );
     ok(&cluster, "queue alter q --topic brief");
     ok(&cluster, "queue alter q --ordered");
     cluster.finish();

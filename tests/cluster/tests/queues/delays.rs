@@ -62,7 +62,7 @@ fn of_each_door_hold_up_no_other_job_and_wrong_ones_die_with_their_reasons() {
         "{listed}"
     );
 
-    ok(&cluster, "queue create eager --topic t");
+    ok(&cluster, "queue create eager --topic t --delay-max 0s");
     cluster
         .dlog(["produce", "t", "--delay", "1m"])
         .stdin("6\n")
@@ -151,7 +151,7 @@ fn that_retention_would_cut_short_are_refused_or_warned_of() {
         dlog(&cluster, line).expect_says(&["could delete jobs while they wait", "7200000"]);
     }
     dlog(&cluster, "queue alter q --ordered").expect_says(&["an ordered queue can't delay jobs"]);
-    ok(&cluster, "topic alter short --config retention.ms=7200000");
+    ok(&cluster, "topic alter short --config retention.ms=7200000 --yes");
     ok(&cluster, "queue alter q --topic short");
     dlog(&cluster, "queue alter q --delay-max 61m")
         .expect_says(&["could delete jobs while they wait"]);
@@ -159,7 +159,7 @@ fn that_retention_would_cut_short_are_refused_or_warned_of() {
         let altered = ok(&cluster, &format!("topic alter t --config {setting} --dry-run"));
         altered.expect_says(&[setting, "may delete the delayed jobs of queue q"]);
     }
-    ok(&cluster, "topic alter t --config retention.ms=3600000");
+    ok(&cluster, "topic alter t --config retention.ms=3600000 --yes");
     assert!(
         cluster.wait_reason("queue_retention_short")["detail"]
             .to_string()
@@ -210,7 +210,7 @@ fn are_listed_and_discarded_before_any_worker_has_asked() {
         .expect_err("it ends at 7");
     assert_eq!(refused.code(), ErrorCode::InvalidArgument);
     cluster.produce_numbers("t --delay 1h", 7..8);
-    ok(&cluster, "queue alter q --delay-max 0s --ordered")
+    ok(&cluster, "queue alter q --delay-max 0s --ordered --yes")
         .expect_says(&["may come before their time"]);
     ok(&cluster, "topic alter t --partitions 2 --dry-run")
         .expect_says(&["in queue q their new jobs can overtake"]);

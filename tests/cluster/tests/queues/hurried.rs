@@ -57,7 +57,7 @@ fn the_job_that_blocks_an_ordered_partition_is_named_with_its_reason() {
         "{described}"
     );
     let warning = cluster.wait_reason("queue_blocked").to_string();
-    assert!(warning.contains("(bank)") && warning.contains(advice), "{warning}");
+    assert!(!warning.contains("bank") && warning.contains(advice), "{warning}");
     assert_eq!(cluster.reasons("queue_behind"), [] as [Value; 0], "more workers wouldn't help");
     ok(&cluster, "queue retry q --delayed --job t:0:0").expect_says(&["retried 1 delayed"]);
     let job = take(&cluster, "").remove(0);
@@ -109,7 +109,7 @@ fn jobs_are_found_by_key_and_time_and_count_as_delayed_without_a_worker() {
 }
 
 #[test]
-fn a_time_in_seconds_runs_at_once_with_warnings() {
+fn a_time_in_seconds_kills_its_job_with_warnings() {
     let turn = Turn::take("queue-seconds");
     let cluster = with_queue(&turn, 0, "--delay-max 1d");
     for flags in ["--deliver-at 600000", "-H dlog.deliver.at=1900000000"] {
@@ -123,7 +123,8 @@ fn a_time_in_seconds_runs_at_once_with_warnings() {
             .json(200);
         assert!(answer["warning"].to_string().contains("looks like seconds"), "{answer}");
     }
-    assert_eq!(numbers(&take(&cluster, "-n 9")), [0; 4]);
+    assert_eq!(take(&cluster, "-n 9"), [] as [Value; 0]);
+    await_counts(&cluster, &[("dead", 4)]);
     assert!(cluster.wait_reason("queue_time_in_seconds")["detail"].to_string().contains("t:0:3"));
     cluster.finish();
 }

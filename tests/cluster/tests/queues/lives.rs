@@ -188,7 +188,7 @@ fn restore_elsewhere(world: &mut World, turn: &Turn) {
 
 /// Job 11 has the key of job 10.
 fn compact(world: &mut World) {
-    ok(&world.cluster, "topic alter t --config cleanup.policy=compact,delete");
+    ok(&world.cluster, "topic alter t --config cleanup.policy=compact,delete --yes");
     let refused = wait::until_ok("the record is gone", wait::LONG, || {
         ok(&world.cluster, "topic compact t --wait --timeout 60s");
         let ran = dlog(&world.cluster, "queue retry q --job t:0:10 --dry-run");
@@ -199,7 +199,7 @@ fn compact(world: &mut World) {
         if world.letters == Letters::None { "lost their records" } else { "--overwrite" },
     ]);
     ok(&world.cluster, "queue discard q --job t:0:10 --yes");
-    ok(&world.cluster, "topic alter t --config cleanup.policy=delete");
+    ok(&world.cluster, "topic alter t --config cleanup.policy=delete --yes");
 }
 
 fn lose_records(world: &mut World) {

@@ -39,18 +39,20 @@ fn each_command_that_takes_jobs_away_says_so() {
     for line in ["queue seek q --topic other --to earliest", "queue delete q --topic other --yes"] {
         dlog(&cluster, line).expect_code(1).expect_says(&["has no topic other"]);
     }
-    ok(&cluster, "topic alter failed --config cleanup.policy=compact")
+    ok(&cluster, "topic alter failed --config cleanup.policy=compact --yes")
         .expect_says(&["takes no dead letters"]);
     ok(&cluster, &format!("queue reject q {}", receipts(&take(&cluster, "-n 1"))));
     assert_eq!(describe(&cluster)["dying"], 1);
     for (line, says) in [
-        ("topic alter t --config cleanup.policy=compact", "removes a job of queue q"),
-        ("queue create second --topic t --from @2999-01-01", "removes a job of queue second"),
-        ("queue alter second --topic other --from @2999-01-01", "begins at the end"),
+        ("topic alter t --config cleanup.policy=compact --yes", "removes a job of queue q"),
+        ("queue create second --topic t --yes", "removes a job of queue second"),
         ("topic trim t --to 2 --dry-run", "queue q loses up to 2 unfinished jobs"),
         ("topic delete t --dry-run", "queue q loses 5 unfinished jobs"),
         ("topic delete failed --yes", "queue q can't finish its dead jobs"),
-        ("queue seek q --topic t --to 3", "5 unfinished jobs, 1 of them dead and not yet copied"),
+        (
+            "queue seek q --topic t --to 3 --yes",
+            "5 unfinished jobs, 1 of them dead and not yet copied",
+        ),
         ("queue delete q --yes", "2 unfinished jobs"),
     ] {
         ok(&cluster, line).expect_says(&[says]);

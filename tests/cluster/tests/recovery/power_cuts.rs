@@ -124,7 +124,9 @@ fn form(turn: &Turn, volumes: &[Volume], nodes: usize) -> Cluster {
 fn cut_under_load(mut cluster: Cluster, volumes: &[Volume], random: &mut Random) -> usize {
     let acked = ["plain", "atomic", "compacted"].map(|kind| (kind, Mutex::new(BTreeSet::new())));
     acked.iter().for_each(|(kind, _)| cluster.create_topic(kind, 3, &[]));
-    cluster.dlog(["topic", "alter", "compacted", "--config", "cleanup.policy=compact"]).ok();
+    cluster
+        .dlog(["topic", "alter", "--yes", "compacted", "--config", "cleanup.policy=compact"])
+        .ok();
     let (servers, counts) =
         (&cluster.servers(), || acked.iter().map(|(_, it)| it.lock().expect("no panic").len()));
     let nodes = cluster.nodes.len();

@@ -139,10 +139,10 @@ fn each_refusal_of_a_topic_names_its_way_out() {
     for (trimmed, left) in [(1, json!(["B"])), (4, json!([]))] {
         run(
             &cluster,
-            "topic alter _schemas --config cleanup.policy=delete --config protected=false",
+            "topic alter _schemas --config cleanup.policy=delete --config protected=false --yes",
         );
         run(&cluster, &format!("topic trim _schemas --to {trimmed} --yes"));
-        run(&cluster, "topic alter _schemas --config cleanup.policy=compact");
+        run(&cluster, "topic alter _schemas --config cleanup.policy=compact --yes");
         assert_eq!(api.call("GET /subjects"), left);
         api.refuses(REGISTER, &avro("C", &[]), 42205, "has lost records");
         let next = run(&cluster, "schema adopt -o json").json()["next_id"].clone();
@@ -151,7 +151,7 @@ fn each_refusal_of_a_topic_names_its_way_out() {
             "{next}"
         );
     }
-    run(&cluster, "topic alter _schemas --config min.compaction.lag.ms=3153600000000");
+    run(&cluster, "topic alter _schemas --config min.compaction.lag.ms=3153600000000 --yes");
     api.refuses("DELETE /subjects/new", NONE, 42205, "being restored");
 
     let mut reader = verb::command(&cluster.servers());

@@ -160,7 +160,7 @@ fn each_level_compares_its_versions_in_its_directions() {
     }
     add(&url).expect_code(1).expect_says(&["refuses it", "/c"]);
     assert_eq!(api.call("GET /subjects/s/versions"), json!([1, 2]));
-    add("").expect_code(0).expect_says(&["warning", "/c"]);
+    add("").expect_code(1).expect_says(&["BACKWARD", "/c"]);
 
     let object = |properties| {
         json!({

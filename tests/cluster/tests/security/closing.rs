@@ -81,7 +81,7 @@ fn an_open_cluster_is_closed_without_an_error_for_who_has_a_login() {
             (plain() == [0.0; 2]).then_some(())
         });
     }
-    secured.dlog("cluster open").ok();
+    secured.dlog("cluster open --yes").ok();
     secured.dlog("topic list").env("DLOG_LOGIN", "").ok();
     secured.finish();
 }

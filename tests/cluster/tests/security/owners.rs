@@ -73,7 +73,7 @@ fn reasons_need_the_right_to_read_the_topic() {
     let turn = Turn::take("reasons");
     let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
     admin(&cluster, "topic create cards");
-    cluster.produce("cards", "1\n2\n");
+    cluster.produce("cards", "1\n2\n3\n");
     admin(&cluster, "queue create pay --topic cards --ordered");
     for verdict in ["reject", "release --delay 1h"] {
         let job = admin(&cluster, "queue take pay --max-wait 60s").json();

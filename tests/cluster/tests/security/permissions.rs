@@ -28,7 +28,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("kv get table k", &["reader", "owner"]),
     ("kv list table", &["reader", "owner"]),
     ("topic alter t --config retention.ms=1d", &["owner"]),
-    ("topic alter t --partitions 2", &["owner"]),
+    ("topic alter t --partitions 2 --yes", &["owner"]),
     ("topic trim t --partition 0 --to 1 --yes", &["owner"]),
     ("topic compact table", &["owner"]),
     ("topic create other", &[]),

@@ -76,7 +76,7 @@ fn streams_end_with_their_token_certificate_or_right() {
         ErrorCode::Unauthenticated,
     );
     ends_streams(&secured, &reader, "user revoke reader --read t", ErrorCode::PermissionDenied);
-    ends_streams(&secured, &gone, "user delete gone", ErrorCode::Unauthenticated);
+    ends_streams(&secured, &gone, "user delete gone --yes", ErrorCode::Unauthenticated);
     ends_streams(&secured, &eve, "cert revoke ./certs/eve.login", ErrorCode::Unauthenticated);
     secured.dlog("cert revoke ./certs/admin.login").run().expect_code(11);
 

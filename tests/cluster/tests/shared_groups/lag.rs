@@ -41,7 +41,7 @@ fn skipped_records_are_told(cluster: &Cluster) {
         |flags: &str| cluster.dlog(format!("consume grown --from latest {flags}").split(' ')).ok();
     let groups = ["-g alone", "-g shared --share"];
     groups.map(read).into_iter().for_each(|ran| assert!(!ran.stderr.contains("skips")));
-    run(cluster, "topic alter grown --partitions 2");
+    run(cluster, "topic alter grown --partitions 2 --yes");
     cluster.dlog(["produce", "grown", "-p", "1"]).stdin("early\n").ok();
     groups
         .map(read)

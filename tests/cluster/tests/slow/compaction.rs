@@ -219,7 +219,9 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
 
     let log_start =
         |cluster: &Cluster| cluster.describe("windows")["partitions"][0]["log_start"].as_u64();
-    cluster.dlog(["topic", "alter", topic.name, "--config", "retention.bytes=128KiB"]).ok();
+    cluster
+        .dlog(["topic", "alter", "--yes", topic.name, "--config", "retention.bytes=128KiB"])
+        .ok();
     wait::until("retention has deleted records", wait::LONG, || {
         log_start(&cluster).filter(|start| *start > 500)
     });
@@ -233,7 +235,7 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
     topic.compact_all(&cluster);
     assert_exact(&cluster, &topic);
 
-    cluster.dlog(["topic", "alter", topic.name, "--config", "retention.ms=1"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", topic.name, "--config", "retention.ms=1"]).ok();
     wait::until("retention has deleted all", wait::LONG, || {
         (log_start(&cluster) == Some(4_200)).then_some(())
     });

@@ -135,7 +135,7 @@ fn one_cut_link_loses_no_commit_and_health_names_it() {
         refused.expect_code(11).expect_says(&[&link]);
     }
     for (partitions, node) in (4..).zip(nodes) {
-        dlog_at(node, &format!("topic alter orders --partitions {partitions}")).ok();
+        dlog_at(node, &format!("topic alter orders --partitions {partitions} --yes")).ok();
         let id =
             Kafka::to(node).ask(4, &InitProducerIdRequest::default().with_transactional_id(None));
         assert_eq!(id.error_code, 0);

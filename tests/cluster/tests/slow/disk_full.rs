@@ -102,7 +102,7 @@ fn refuses_records_until_there_is_room() {
     // Reads and all that makes room go on.
     assert_eq!(cluster.dlog(["consume", TOPIC]).ok().text(), "before\n");
     cluster.dlog(["topic", "create", "gone"]).ok();
-    cluster.dlog(["topic", "alter", TOPIC, "--config", "retention.ms=3600000"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", TOPIC, "--config", "retention.ms=3600000"]).ok();
     cluster.dlog(["topic", "delete", "gone", "--yes"]).ok();
 
     cluster.dlog("topic alter large --config retention.bytes=1MiB --yes".split(' ')).ok();

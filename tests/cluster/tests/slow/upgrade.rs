@@ -134,7 +134,7 @@ fn administer(cluster: &Cluster, name: &str) {
         .dlog(["produce", name, "--compression", "zstd", "--batch-bytes", "16KiB"])
         .stdin(lines)
         .ok();
-    cluster.dlog(["topic", "alter", name, "--config", "retention.bytes=1048576"]).ok();
+    cluster.dlog(["topic", "alter", "--yes", name, "--config", "retention.bytes=1048576"]).ok();
     cluster.dlog(["produce", name, "--transaction", "--timeout", "60s"]).stdin("last\n").ok();
     let table = format!("{name}-table");
     cluster.dlog(["kv", "create", &table]).ok();
@@ -253,6 +253,7 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
         "versions": [version],
         "changed": false,
         "compacted_topics": [],
+        "users_without_certificate": [],
     });
     assert_eq!(plan, wanted);
     assert_eq!(level(&cluster), before);

@@ -57,11 +57,11 @@ pub fn refusals(cluster: &Cluster) {
     fails(cluster, "kv watch t --from 0:1,*@999", 1, "another table");
     fails(cluster, "kv put plain k v", 1, "not a table");
     fails(cluster, "kv put missing k v", 1, "next: dlog kv create missing");
-    fails(cluster, "topic alter t --partitions 2", 11, "is a table");
+    fails(cluster, "topic alter t --partitions 2 --yes", 11, "is a table");
     fails(cluster, "topic trim t --to latest --yes", 11, "is a table");
     fails(
         cluster,
-        "topic alter t --config cleanup.policy=compact,delete",
+        "topic alter t --config cleanup.policy=compact,delete --yes",
         1,
         "needs cleanup.policy=compact",
     );
@@ -84,7 +84,7 @@ pub fn pages_conversion_and_restore(cluster: &Cluster, backup: &Path) {
     for partition in ["0", "1"] {
         cluster.dlog(["produce", "old", "-k", "0007", "-p", partition]).stdin("7\n").ok();
     }
-    run(cluster, "topic alter old --config kv.partitioner=murmur2");
+    run(cluster, "topic alter old --config kv.partitioner=murmur2 --yes");
     let listed = run(cluster, "kv list old --values").expect_says(&["1 keys are left out"]);
     assert!(
         listed

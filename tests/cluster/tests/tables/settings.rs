@@ -11,7 +11,7 @@ fn partitioners(cluster: &Cluster) {
     for more in ["", "--dry-run", "--replicas 1", "--config mirror.source=none"] {
         fails(
             cluster,
-            &format!("topic alter spread --config kv.partitioner=crc32 {more}"),
+            &format!("topic alter spread --config kv.partitioner=crc32 {more} --yes"),
             11,
             "would lose its keys",
         );
@@ -19,7 +19,7 @@ fn partitioners(cluster: &Cluster) {
     run(cluster, "topic alter spread --config kv.partitioner=none");
     fails(cluster, "kv create spread --if-not-exists", 1, "not a table");
     assert_eq!(run(cluster, "kv list").text(), "");
-    let warning = run(cluster, "topic alter spread --config kv.partitioner=crc32").stderr;
+    let warning = run(cluster, "topic alter spread --config kv.partitioner=crc32 --yes").stderr;
     let hidden = 40 - run(cluster, "kv list spread").text().lines().count();
     assert!(hidden > 0 && warning.contains(&format!("hides {hidden} keys")), "{warning}");
     assert_eq!(
@@ -33,7 +33,7 @@ fn partitioners(cluster: &Cluster) {
 fn small_faults(cluster: &Cluster) {
     run(cluster, "kv create aging --config retention.ms=1h")
         .expect_says(&["retention.ms has no effect"]);
-    run(cluster, "topic alter aging --config retention.bytes=1GiB")
+    run(cluster, "topic alter aging --config retention.bytes=1GiB --yes")
         .expect_says(&["retention.bytes has no effect"]);
     assert!(run(cluster, "topic describe aging").text().contains("keys never expire"));
     ["\n", "\\n"]

@@ -100,11 +100,11 @@ fn a_watch_ends_when_its_layout_or_its_cluster_is_another() {
             .block_on(async { open(&cluster, name).await.watch("", WatchFrom::Latest).await })
             .expect("a watch")
     });
-    run(&cluster, "topic alter hashed --config kv.partitioner=crc32");
+    run(&cluster, "topic alter hashed --config kv.partitioner=crc32 --yes");
     for change in
         ["--config kv.partitioner=none", "--partitions 4", "--config kv.partitioner=murmur2"]
     {
-        run(&cluster, &format!("topic alter grown {change}"));
+        run(&cluster, &format!("topic alter grown {change} --yes"));
     }
     let use_table = async {
         let table = open(&cluster, "hashed").await;

@@ -25,7 +25,7 @@ fn objects_are_deleted_a_delay_after_their_records() {
     assert!(asked.elapsed() >= DELAY, "a reader that began before the trim has time to finish");
     assert_eq!(assert_rest("after a trim", &cluster.consume(TOPIC, None), &input, to), to);
 
-    run(&cluster, &format!("topic alter {TOPIC} --config retention.bytes={KEPT_BYTES}"));
+    run(&cluster, &format!("topic alter {TOPIC} --config retention.bytes={KEPT_BYTES} --yes"));
     let status = tier::wait_status(&cluster, TOPIC, "retention moves the log start", |status| {
         status.log_start > to
     })[0];

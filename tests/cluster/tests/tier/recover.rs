@@ -88,7 +88,7 @@ fn fill(source: &Cluster) {
 
     super::create_topic(source, TOPIC, 1, &[]);
     produce(source, TOPIC, 0, 2_500);
-    source.dlog(["topic", "alter", TOPIC, "--partitions", "3"]).ok();
+    source.dlog(["topic", "alter", "--yes", TOPIC, "--partitions", "3"]).ok();
     produce(source, TOPIC, 1, 500);
 
     super::create_topic(source, LEDGER, 1, &[]);

@@ -30,7 +30,7 @@ fn no_protocol_takes_them_for_lost_records() {
     for to in [4, 100, END] {
         run(&cluster, &format!("topic trim trimmed --to {to} --yes"));
     }
-    run(&cluster, "topic alter expired --config retention.ms=1");
+    run(&cluster, "topic alter expired --config retention.ms=1 --yes");
     wait_for(&cluster, "expired", "log_start");
     run(&cluster, "topic alter expired --config retention.ms=");
     cluster.nodes[0].kill();

@@ -6,13 +6,12 @@ use super::stamp::Stamp;
 use bytes::Bytes;
 use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
-use dlog_format::out;
 use dlog_format::records::framing::UsedSchemas;
 use dlog_format::records::schedule::{self, Schedule};
 use dlog_format::records::time::Unit;
 use dlog_format::records::{envelope, malformed};
 use std::borrow::Cow;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 /// How a line is converted to a record.
 #[derive(Clone, Debug, Default)]
@@ -166,12 +165,7 @@ impl LineFormat {
         let (partition, mut record, used) =
             envelope::parse(line, self.keeps_partition, self.record_unit)?;
         if !self.headers.is_empty() && is_sealed(&record) {
-            static WARNED: Once = Once::new();
-            WARNED.call_once(|| {
-                out::note(
-                    "warning: --header changes encrypted records, so readers will refuse them",
-                )
-            });
+            return Err("--header would change an encrypted record, which no reader accepts".into());
         }
         record.headers.extend(self.headers.iter().cloned());
         Ok((Line { partition, record }, used))

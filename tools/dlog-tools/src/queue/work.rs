@@ -148,6 +148,10 @@ impl Crew {
         worker: &mut Worker,
     ) -> anyhow::Result<()> {
         let admin = taker.client.admin();
+        if admin.describe_queue(&args.taker.queue).await.is_ok_and(|queue| queue.is_paused) {
+            let resume = command("dlog queue alter", &[&args.taker.queue], "--paused=false");
+            out::note(format!("the queue is paused, so no job comes until `{resume}`"));
+        }
         let commands = Commands::new().context("can't listen for signals")?;
         let cannot = || format!("can't take jobs of queue {}", escape(&args.taker.queue));
         loop {

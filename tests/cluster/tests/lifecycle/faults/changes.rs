@@ -177,7 +177,7 @@ fn renew(life: &mut Life, fault: &Fault, history: &History) {
 
 fn grow(life: &mut Life, fault: &Fault, _: &History) {
     let count = life.topics[TRIMMED].partitions.len() + 1;
-    step(life, format!("topic alter {TRIMMED} --partitions {count}"));
+    step(life, format!("topic alter {TRIMMED} --partitions {count} --yes"));
     life.topic(TRIMMED).partitions.resize_with(count, Partition::default);
     let named = MetadataRequestTopic::default().with_name(Some(text(TRIMMED).into()));
     let request = MetadataRequest::default().with_topics(Some(vec![named]));
