@@ -133,7 +133,8 @@ fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
         "segment.bytes=2147483647",
     ];
     let settings = parsed(&given);
-    assert_eq!((settings.max_batch_bytes(), settings.segment_bytes()), (8 << 20, 1 << 30));
+    assert_eq!((settings.max_batch_bytes(), settings.segment_bytes()), (8 << 20, 1 << 20));
+    assert_eq!(parsed(&given[3..]).segment_bytes(), 1 << 30);
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (Some(1024), Some(1)));
     assert!(config(&given).iter().all(|(key, value)| settings.listed(LEVEL)[key] == *value));
     assert!(settings.notes()["max.batch.bytes"].starts_with("acts as 8388608 until"));

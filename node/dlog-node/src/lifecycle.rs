@@ -123,9 +123,7 @@ impl Starting {
     /// [`StartError`](crate::base::errors::StartError).
     pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
         let Starting { config, metrics, readiness, auth, clock, lock } = self;
-        let disk = open_disk(&config)?;
-        let formation = Formation::begin(&config, &disk)?;
-        crate::base::permissions::close_to_others(&config);
+        let (disk, formation) = open_disk(&config)?;
         let formed = Arc::new(OnceLock::new());
         serve_peers(PeerApi::new(formation.bootstrap(), Arc::clone(&formed), Arc::clone(&auth)));
         let identity = formation.finish(&config, &disk, &readiness).await?;
@@ -402,9 +400,12 @@ pub fn has_identity(data_dir: &std::path::Path) -> bool {
         })
 }
 
-fn open_disk(config: &NodeConfig) -> anyhow::Result<OsDisk> {
+fn open_disk(config: &NodeConfig) -> anyhow::Result<(OsDisk, Formation)> {
     let journals = journal_dir::place(&config.data_dir, config.journal_dir.as_deref())?;
-    Ok(OsDisk::bounded(&config.data_dir, config.handles()?.files)?.with_journals(&journals))
+    let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?.with_journals(&journals);
+    let formation = Formation::begin(config, &disk)?;
+    crate::base::permissions::close_to_others(config);
+    Ok((disk, formation))
 }
 
 /// Creates and locks the data directory, and the journals' folder.

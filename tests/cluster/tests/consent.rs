@@ -1,6 +1,7 @@
 //! Commands delete, hide and reorder nothing without `--yes`, also without a terminal.
 
 use dlog_cluster_tests::{Cluster, Ran, Turn};
+use std::time::{Duration, Instant};
 
 fn dlog(cluster: &Cluster, line: &str) -> Ran {
     cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).run()
@@ -16,6 +17,8 @@ fn state(cluster: &Cluster) -> String {
 
 fn check(cluster: Cluster, further: &[(&str, &str)]) {
     dlog(&cluster, "topic create old keyed plain jobs").expect_code(0);
+    cluster.produce_numbers("old", 0..7);
+    let written = Instant::now();
     dlog(&cluster, "topic create misplaced --partitions 4").expect_code(0);
     dlog(&cluster, "topic create compacted --config cleanup.policy=compact").expect_code(0);
     let keys = String::from_iter((0..20).map(|key| format!("{key}=v\n")));
@@ -23,26 +26,28 @@ fn check(cluster: Cluster, further: &[(&str, &str)]) {
         cluster.produce(&format!("{topic} --key-separator ="), keys.clone());
     }
     cluster.produce("plain", "1\n");
-    // One segment has old records, and a new one behind them.
-    cluster.produce("old --format json", "{\"value\":\"v\",\"timestamp\":1000}\n".repeat(7));
-    cluster.produce("old", "new\n");
     dlog(&cluster, "queue create q --topic jobs").expect_code(0);
 
-    dlog(&cluster, "topic create first second").expect_code(0);
-    let forgetful =
-        "queue create forgetful --topic keyed --dead-letter first --remember-dead=false";
-    dlog(&cluster, forgetful).expect_code(0);
+    cluster.produce("jobs --delay 1h", "late\n");
+    dlog(&cluster, "topic create keyless").expect_code(0);
+    dlog(&cluster, "queue create fifo --topic keyless --ordered").expect_code(0);
     dlog(&cluster, "queue create early --topic jobs --from @2999-01-01").expect_code(2);
 
+    // A new record keeps the segment for more than a minute, but the old ones in it are as good as
+    // deleted.
+    std::thread::sleep(Duration::from_secs(6).saturating_sub(written.elapsed()));
+    cluster.produce("old", "new\n");
+
     let risky = [
-        ("queue alter forgetful --dead-letter second", "letters in first"),
-        ("topic alter old --config retention.ms=1d", "7 records"),
+        ("topic alter old --config retention.ms=65s", "permanently deletes"),
+        ("queue alter q --delay-max 0s", "before their time"),
         ("topic alter plain --config retention.ms=7", "1 record"),
         ("topic alter keyed --partitions 2", "older ones"),
+        ("topic alter keyless --partitions 2", "overtake"),
         ("topic alter compacted --partitions 2", "tombstone"),
         ("topic alter misplaced --config kv.partitioner=murmur2", "key"),
         ("queue create other --topic compacted", "compact"),
-        ("queue seek q --topic jobs --to latest", "20"),
+        ("queue seek q --topic jobs --to latest", "unfinished"),
         ("topic alter jobs --config cleanup.policy=compact", "queue q"),
         ("cluster defaults --config offsets.retention.minutes=1d", "offsets"),
     ];

@@ -239,6 +239,15 @@ GROUPS = [
         "shared_groups.refused/MemberEpoch=5: 69 -> 25",
     ),
     Known(
+        "In a group with both protocols, a classic member's commit for a partition that has moved is dropped.",
+        "It gets no error, as in Kafka, which lets it overwrite the new owner's offset.",
+    ),
+    Known(
+        "A commit without a leader epoch gets `REBALANCE_IN_PROGRESS` if its topic was created again since the "
+        "last rebalance.",
+        "In Kafka, that offset skips records of the new topic.",
+    ),
+    Known(
         "With `group.protocol=consumer`, answers repeat an unconfirmed assignment.",
         "So a lost one does no harm.",
         "shared_groups.moves/unreported/partitions: null -> 2",

@@ -42,7 +42,9 @@ pub fn sealed_records_stay_readable(shell: &Shell) {
     assert_eq!(shell.fails(read, 1, &["offset 0", "topic kept", "--from-topic"]).text(), "");
     assert_eq!(records(shell, &format!("{read} --from-topic kept")), written);
 
-    copy(" -H added=1").ok().expect_says(&["--header changes encrypted records"]);
+    copy(" -H added=1").run().expect_code(1).expect_says(&["--header would change"]);
+    let edited = sealed.replace(r#""headers":["#, r#""headers":[{"key":"added","value":"1"},"#);
+    shell.dlog("produce kept-copy --format json").stdin(edited).ok();
     shell.fails(&format!("{read} --from-topic kept --from 3"), 1, &["offset 3", "was changed"]);
 }
 

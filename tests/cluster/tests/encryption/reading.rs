@@ -75,8 +75,6 @@ pub fn gaps_and_repeats_are_refused(shell: &Shell) {
     shell.dlog("produce whole --encrypt-to ./ada.pub").stdin("0\n1\n2\n3\n").ok();
     let sealed = shell.text("consume whole -f json");
     let sealed = Vec::from_iter(sealed.lines());
-    let changing = shell.dlog("produce edited --format json --header a=b").stdin(sealed[0]);
-    changing.run().expect_codes(&[1, 2]).expect_says(&["--header"]);
     shell
         .dlog("produce edited --format json")
         .stdin([0, 2, 3, 3, 1].map(|at| sealed[at]).join("\n"))

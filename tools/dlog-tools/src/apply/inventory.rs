@@ -14,7 +14,7 @@ use dlog_core::{TopicName, copy, inherited};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 /// The settings that a topic lists only if they are set, with dlog's defaults.
-const UNLISTED_DEFAULTS: [(&str, &str); 2] =
+pub const UNLISTED_DEFAULTS: [(&str, &str); 2] =
     [("compression.type", "producer"), ("protected", "false")];
 
 pub struct Inventory {

@@ -219,7 +219,8 @@ impl Topic {
             after = admin.alter_topic(name, self.config.clone(), true).await?;
         }
 
-        let [before, after] = [found.config.clone(), after].map(without_inheritance);
+        let [before, after] =
+            [found.config.clone(), after].map(alter::without_inheritance).map(with_unlisted);
         let settings = alter::changes(&before, &after);
         let has_settings = !settings.is_empty();
         details.extend(settings);
@@ -262,9 +263,11 @@ pub fn takes_defaults(name: &str, own: &Config) -> bool {
     name != "_schemas" && own.get(PARTITIONER).is_none_or(|partitioner| partitioner == "none")
 }
 
-/// A value that is the file's is right, whether the topic has inherited it or not.
-fn without_inheritance(mut config: Config) -> Config {
-    config.retain(|key, _| !inherited::SETTINGS.contains(&key.as_str()));
+/// A value that is dlog's default is right, whether the topic has set it or not.
+fn with_unlisted(mut config: Config) -> Config {
+    for (key, value) in super::inventory::UNLISTED_DEFAULTS {
+        config.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+    }
     config
 }
 

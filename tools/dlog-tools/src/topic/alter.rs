@@ -106,7 +106,8 @@ async fn review(
         };
         let after = after.with_context(cannot)?;
         is_risky |= risks::of_settings(client, &before, config, &after, &[]).await;
-        planned = changes(&before.config, &after);
+        let [old, new] = [before.config.clone(), after].map(without_inheritance);
+        planned = changes(&old, &new);
     }
     let present = before.partitions.len() as u32;
     if let Some(count) = args.partitions.filter(|count| *count > present) {
@@ -185,6 +186,14 @@ async fn alter_one(
         out::note(format!("altered topic {name}: {} changed", count(&changes)));
     }
     Ok(())
+}
+
+/// The settings without those that only record which ones the topic has inherited.
+pub(crate) fn without_inheritance(
+    mut config: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    config.retain(|key, _| !dlog_core::inherited::SETTINGS.contains(&key.as_str()));
+    config
 }
 
 /// Describes each changed setting in a line.

@@ -48,10 +48,11 @@ pub async fn of_settings(
 /// concerns the topic.
 pub async fn of_added_partitions(client: &Client, topic: &TopicDescription) -> bool {
     let name = &topic.name;
+    let is_ordered = warn(Queues::find(client).await.warnings_of_added_partitions(name));
     let has_keys = tokio::time::timeout(SAMPLE_WITHIN, has_keys(client, name)).await;
     // A topic that can't be read may have keys.
     if matches!(has_keys, Ok(Ok(false))) {
-        return false;
+        return is_ordered;
     }
     let harm = if dlog_jobs::compacts(&topic.config) {
         "its old value then stays, even after a tombstone"
@@ -62,7 +63,6 @@ pub async fn of_added_partitions(client: &Client, topic: &TopicDescription) -> b
         "warning: with more partitions in topic {name}, a key's new records may go to another one; \
          {harm}"
     )]);
-    warn(Queues::find(client).await.warnings_of_added_partitions(name));
     true
 }
 
