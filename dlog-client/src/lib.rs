@@ -70,7 +70,8 @@ mod options;
 pub mod partitioner;
 mod producer;
 pub mod queue;
-mod quota;
+#[doc(hidden)]
+pub mod quota;
 mod retry;
 mod router;
 mod security;

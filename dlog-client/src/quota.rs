@@ -15,6 +15,14 @@ pub(crate) fn warn() {
     });
 }
 
+/// How long to wait if a quota has caused this error, which the log then says.
+pub fn wait_after(error: &Error) -> Option<Duration> {
+    (error.detail().reason == Some(ErrorReason::Quota)).then(|| {
+        warn();
+        Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into())
+    })
+}
+
 impl Client {
     /// Lets single requests wait as long as their user's quota demands, as streams do. Otherwise
     /// they fail at their timeout. It isn't part of the stable interface.
@@ -27,11 +35,9 @@ impl Client {
 
     /// The deadline of a request whose latest attempt has failed with `error`.
     pub(crate) fn deadline_after(&self, error: &Error, deadline: Deadline) -> Deadline {
-        if !self.waits_for_quota || error.detail().reason != Some(ErrorReason::Quota) {
+        if !self.waits_for_quota {
             return deadline;
         }
-        warn();
-        let wait = Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into());
-        deadline.max(self.deadline().later_by(wait))
+        wait_after(error).map_or(deadline, |wait| deadline.max(self.deadline().later_by(wait)))
     }
 }

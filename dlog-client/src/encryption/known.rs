@@ -34,6 +34,18 @@ impl Known {
         Known { key, partition, run: None, damaged: 0, moves: 0 }
     }
 
+    /// The highest number so far.
+    pub(super) fn last(&self) -> Option<u32> {
+        self.run.map(|(_, last)| last)
+    }
+
+    /// Takes the highest number that an earlier reader has had.
+    pub(super) fn has_counted(&mut self, last: u32) {
+        if self.last() < Some(last) {
+            self.run = Some((last, last));
+        }
+    }
+
     /// Takes the number of a genuine record. After a gap the count goes on from it.
     pub(super) fn count(
         &mut self,

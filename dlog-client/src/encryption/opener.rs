@@ -117,7 +117,8 @@ impl Opener {
             cause,
         };
         let Some(report) = &self.decryption.skip else {
-            self.refusals.iter().for_each(|refusals| refusals.note(&unverified));
+            let last = self.current.as_ref().and_then(|current| current.known.last());
+            self.refusals.iter().for_each(|it| it.note(&unverified, last.unwrap_or_default()));
             return Err(unverified);
         };
         report(&unverified);
@@ -126,14 +127,15 @@ impl Opener {
 
     fn verify(&mut self, found: &mut ConsumedRecord) -> Result<(), Cause> {
         let before = self.refused_before.get(&found.partition);
-        match before.filter(|it| it.offset == found.offset).map(|it| it.cause.clone()) {
-            None => self.decrypt_any(found.partition, &mut found.record),
-            // The count goes on from the record behind a gap, but not from a replayed one.
-            Some(gap @ Cause::Gap { .. }) => {
-                self.decrypt_any(found.partition, &mut found.record)?;
-                if self.decryption.allows_gaps { Ok(()) } else { Err(gap) }
-            }
-            Some(replay) => Err(replay),
+        let Some(refusal) = before.filter(|it| it.offset == found.offset).cloned() else {
+            return self.decrypt_any(found.partition, &mut found.record);
+        };
+        // The count goes on where the earlier reader had it, so that the next replay fails too.
+        self.decrypt(found.partition, &mut found.record, false)?;
+        self.current.iter_mut().for_each(|current| current.known.has_counted(refusal.last));
+        match refusal.cause {
+            Cause::Gap { .. } if self.decryption.allows_gaps => Ok(()),
+            cause => Err(cause),
         }
     }
 

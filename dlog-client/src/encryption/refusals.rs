@@ -2,7 +2,7 @@
 //!
 //! A replayed record is genuine, and only the records before it give it away. A reader that began
 //! at it would accept it. So the metadata of each commit up to that record says
-//! `dlog-refused OFFSET CAUSE NUMBER…`.
+//! `dlog-refused OFFSET CAUSE LAST NUMBER…`.
 
 use super::{Cause, Unverified};
 use dlog_core::Offset;
@@ -19,6 +19,8 @@ type Partition = (String, u32);
 pub(super) struct Refusal {
     pub offset: Offset,
     pub cause: Cause,
+    /// The highest number of the record's data key so far.
+    pub last: u32,
 }
 
 impl Refusal {
@@ -30,11 +32,12 @@ impl Refusal {
             Cause::Gap { number, expected } => format!("{number} {expected}"),
             _ => return None,
         };
-        Some(format!("{FIRST_WORD} {} {} {numbers}", self.offset, self.cause.name()))
+        Some(format!("{FIRST_WORD} {} {} {} {numbers}", self.offset, self.cause.name(), self.last))
     }
 
     fn parse(text: &str) -> Option<Refusal> {
-        let [FIRST_WORD, offset, cause, ref numbers @ ..] = Vec::from_iter(text.split(' '))[..]
+        let [FIRST_WORD, offset, cause, last, ref numbers @ ..] =
+            Vec::from_iter(text.split(' '))[..]
         else {
             return None;
         };
@@ -45,7 +48,7 @@ impl Refusal {
             ("gap", &[number, expected]) => Cause::Gap { number, expected },
             _ => return None,
         };
-        Some(Refusal { offset: Offset(offset.parse().ok()?), cause })
+        Some(Refusal { offset: Offset(offset.parse().ok()?), cause, last: last.parse().ok()? })
     }
 }
 
@@ -82,8 +85,8 @@ impl Refusals {
         of_topic.map(|((_, partition), refusal)| (*partition, refusal.clone())).collect()
     }
 
-    pub(super) fn note(&self, unverified: &Unverified) {
-        let refusal = Refusal { offset: unverified.offset, cause: unverified.cause.clone() };
+    pub(super) fn note(&self, unverified: &Unverified, last: u32) {
+        let refusal = Refusal { offset: unverified.offset, cause: unverified.cause.clone(), last };
         if refusal.text().is_some() {
             let partition = (unverified.topic.clone(), unverified.partition);
             let mut state = self.state();
@@ -120,16 +123,14 @@ mod tests {
         ] {
             let offset = Offset(7);
             let first = Refusals::default();
-            first.note(&Unverified {
-                topic: "t".into(),
-                partition: 2,
-                offset,
-                cause: cause.clone(),
-            });
+            first.note(
+                &Unverified { topic: "t".into(), partition: 2, offset, cause: cause.clone() },
+                5,
+            );
             for (next, is_kept) in [(5, true), (7, true), (8, false)] {
                 let second = Refusals::default();
                 second.load(&[first.position("t", 2, Offset(next))]);
-                let expected = is_kept.then(|| Refusal { offset, cause: cause.clone() });
+                let expected = is_kept.then(|| Refusal { offset, cause: cause.clone(), last: 5 });
                 assert_eq!(second.of_topic("t").remove(&2), expected);
             }
         }

@@ -39,8 +39,8 @@ use tier::TierArgs;
 
 #[derive(clap::Args, Debug, Default, Clone)]
 pub struct ServeArgs {
-    /// Use the defaults of a development broker: one node on 0.0.0.0:9092 that advertises
-    /// localhost:9092, needs no login, and creates topics on first use
+    /// Use the defaults of a development broker: one node on 127.0.0.1:9092 that needs no login,
+    /// and creates topics on first use
     #[arg(long, env = "DLOG_DEV", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     #[arg(value_parser = units::switch)]
     pub dev: Option<bool>,

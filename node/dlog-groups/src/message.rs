@@ -29,7 +29,9 @@ pub enum Message {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
     /// They have died, and the queue has no dead-letter topic. It may have kept their offsets.
-    Dead { reason: String, is_kept: bool },
+    Dead { is_kept: bool },
+    /// They were dead, and can't be retried any more.
+    Dropped { why: &'static str },
     /// Their records were deleted.
     Lost,
 }

@@ -19,7 +19,8 @@ fn check(cluster: Cluster, further: &[(&str, &str)]) {
     dlog(&cluster, "topic create old keyed plain jobs").expect_code(0);
     cluster.produce_numbers("old", 0..7);
     let written = Instant::now();
-    dlog(&cluster, "topic create misplaced --partitions 4").expect_code(0);
+    dlog(&cluster, "topic create misplaced --partitions 4 --config cleanup.policy=compact")
+        .expect_code(0);
     dlog(&cluster, "topic create compacted --config cleanup.policy=compact").expect_code(0);
     let keys = String::from_iter((0..20).map(|key| format!("{key}=v\n")));
     for topic in ["keyed", "compacted", "misplaced -p 0", "jobs"] {
@@ -47,6 +48,7 @@ fn check(cluster: Cluster, further: &[(&str, &str)]) {
         ("topic alter compacted --partitions 2", "tombstone"),
         ("topic alter misplaced --config kv.partitioner=murmur2", "key"),
         ("queue create other --topic compacted", "compact"),
+        ("group seek q --topic jobs --to 5", "unfinished"),
         ("queue seek q --topic jobs --to latest", "unfinished"),
         ("topic alter jobs --config cleanup.policy=compact", "queue q"),
         ("cluster defaults --config offsets.retention.minutes=1d", "offsets"),

@@ -84,10 +84,12 @@ impl Kind {
         group: &str,
         (topics, partition): (&[&str], Option<u32>),
     ) -> anyhow::Result<Option<queue_losses::Unfinished>> {
-        if self != Kind::Queue {
-            return Ok(None);
-        }
-        let queue = admin.describe_queue(group).await?;
+        let queue = match admin.describe_queue(group).await {
+            Ok(queue) => queue,
+            // `dlog group` also changes queues. Without an answer, the group may be one.
+            Err(error) if self == Kind::Any && !error.is_retryable() => return Ok(None),
+            Err(error) => return Err(error.into()),
+        };
         if let Some(foreign) =
             topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic))
         {

@@ -25,9 +25,9 @@ impl Dropped {
 
 impl Queue {
     /// Counts and logs dead jobs that have lost their letters.
-    pub(super) fn drop_jobs(&mut self, turn: &mut Turn<'_>, span: Span, reason: &str) {
+    pub(super) fn drop_jobs(&mut self, turn: &mut Turn<'_>, span: Span, why: &'static str) {
         self.add_dropped(turn, Dropped { count: span.end - span.first, at_ms: turn.now.wall_ms() });
-        let fate = Fate::Dead { reason: reason.to_owned(), is_kept: false };
+        let fate = Fate::Dropped { why };
         turn.messages.push(Message::GivenUp { queue: self.name.clone(), span, fate });
     }
 

@@ -268,7 +268,7 @@ impl Ledger {
             };
             return self.runs.replace(step, part, Some(dying));
         }
-        self.keep_dead(step, part, reason);
+        self.keep_dead(step, part);
     }
 
     /// Counts and reports unfinished jobs whose records are deleted.

@@ -20,6 +20,8 @@ const UNCONFIRMED_WAIT_MAX: Duration = Duration::from_secs(5);
 pub struct Examiner {
     /// It is zero in an ordered queue, where a waiting job would hold back its partition.
     pub delay_max: Duration,
+    /// The age at which the topic deletes a record, if a job dies of a longer delay than that.
+    pub retention: Option<Duration>,
     /// Whether a job dies of a time that looks like seconds.
     pub refuses_seconds: bool,
     pub now: TimestampMs,
@@ -74,6 +76,12 @@ impl Examiner {
                 "its header {DELIVER_AT} asks for a longer delay than the queue's --delay-max"
             ));
         }
+        // The limit is stored once, and the retention may have become shorter since.
+        if self.retention.is_some_and(|retention| left > retention) {
+            return reject(format!(
+                "its header {DELIVER_AT} asks for a longer delay than its topic's retention.ms"
+            ));
+        }
         if !left.is_zero() {
             return wait(left);
         }
@@ -97,6 +105,7 @@ mod tests {
         };
         let examiner = Examiner {
             delay_max: Duration::from_secs(10),
+            retention: None,
             refuses_seconds: false,
             now: TimestampMs(50_000),
             is_clock_confirmed,
@@ -121,6 +130,7 @@ mod tests {
         ] {
             let examiner = Examiner {
                 delay_max: Duration::from_secs(limit_s),
+                retention: None,
                 refuses_seconds: true,
                 now: TimestampMs(NOW_S * 1000),
                 is_clock_confirmed: true,

@@ -104,6 +104,6 @@ pub fn gaps_and_repeats_are_refused(shell: &Shell) {
             assert_eq!(shell.fails(format!("{read} {flags}").trim(), 1, &[cause]).text(), printed);
         }
         let skipped = shell.dlog(&format!("{read} --skip-unverified")).ok();
-        assert!(!skipped.expect_says(&["offset 3 of"]).text().contains('3'));
+        assert_eq!(skipped.expect_says(&["offset 3 of", "offset 4 of"]).text(), "");
     }
 }

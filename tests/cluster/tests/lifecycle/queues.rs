@@ -52,9 +52,7 @@ pub fn finish_a_topic(life: &mut Life) {
     }
     assert_eq!(finished, wanted);
     let left = life.user(&format!("queue describe {QUEUE} -o json --timeout 60s")).ok().json();
-    assert!(
-        ["ready", "locked", "delayed", "dead", "lost"].iter().all(|state| left[state] == 0),
-        "{left}"
-    );
+    assert!(["ready", "locked", "delayed", "dead"].iter().all(|state| left[state] == 0), "{left}");
+    assert!(left["lost"] == 0 || topic.was_compacted, "{left}");
     life.step(format!("queue delete {QUEUE} --yes"));
 }

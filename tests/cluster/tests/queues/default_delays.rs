@@ -53,6 +53,10 @@ fn the_default_limit_is_stored_once_and_blocks_nothing() {
         DAY_MS
     );
     ok(&cluster, "queue alter q --topic brief");
+    cluster.produce_numbers("brief --delay 5d", 0..1);
+    assert!(take(&cluster, "").is_empty());
+    await_counts(&cluster, &[("dead", 1)]);
+    assert!(reasons(&cluster, "q")[0].contains("retention.ms"));
     ok(&cluster, "queue alter q --ordered");
     cluster.finish();
 }

@@ -107,7 +107,7 @@ fn one_take_passes_a_gap_of_a_million_offsets() {
     let turn = Turn::double("queue-gap");
     let cluster = Cluster::start(&turn, 1);
     crate::gaps::prepare(&cluster, "t", &[0, 1_000_001], 1_000_002);
-    ok(&cluster, "queue create q --topic t");
+    ok(&cluster, "queue create q --topic t --yes");
     for offset in [0, 1_000_001] {
         let jobs = take(&cluster, "");
         assert_eq!((numbers(&jobs), &jobs[0]["delivery"]), (vec![offset], &1.into()));

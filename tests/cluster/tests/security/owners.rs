@@ -93,5 +93,6 @@ fn reasons_need_the_right_to_read_the_topic() {
             assert_eq!(ran.text().contains("card-4111"), has_reason, "{ran}");
         }
     }
+    assert!(!cluster.nodes[0].stderr().contains("card-4111"));
     cluster.finish();
 }

@@ -169,6 +169,10 @@ fn a_quota_slows_commands_down_beyond_their_timeout_and_they_say_so() {
     let produced = run("produce t --compression none --batch-bytes 64KiB").stdin(input.clone());
     produced.ok().expect_says(&["quota"]);
     assert!(run("consume t").ok().expect_says(&["quota"]).text() == input);
+
+    secured.dlog("cluster backup ./backup").ok();
+    secured.dlog("user grant app --role admin").ok();
+    run("cluster restore ./backup --topic t --as back").ok().expect_says(&["quota"]);
     secured.finish();
 }
 

@@ -119,6 +119,7 @@ impl World {
         let now_ms = self.schedule.now() / MILLISECOND + if is_wrong { 3_600_000 } else { 0 };
         let delay_max = Duration::from_millis(answer.delay_max_ms.into());
         Examiner {
+            retention: None,
             delay_max,
             // Simulated time begins in 1970.
             refuses_seconds: false,

@@ -82,6 +82,12 @@ impl Export {
                 _ => self.line(key, quoted(value)),
             }
         }
+        // A new queue would hold jobs back, where this one from before version 0.10 doesn't.
+        let description = &queue.description;
+        let has_limit = queue.keys.iter().any(|(key, _)| *key == "delay_max");
+        if !has_limit && !description.has_default_limit && description.delay_max.is_zero() {
+            self.line("delay_max", quoted("0s"));
+        }
         match queue.from.as_deref() {
             Some(from) if crate::queue::from(from).is_ok() => self.line("from", quoted(from)),
             Some(from) => self.gap(format!("queue {name} begins new topics at {from}")),

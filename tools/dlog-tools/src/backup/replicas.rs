@@ -43,6 +43,11 @@ impl Retry {
 
     /// Waits before the next attempt, or returns the error if there is none.
     pub async fn wait(&mut self, error: Error) -> Result<(), Error> {
+        if let Some(wait) = dlog_client::quota::wait_after(&error) {
+            self.retries = Retries::new(PAUSES);
+            tokio::time::sleep(wait).await;
+            return Ok(());
+        }
         // A node may not know an added partition yet.
         let is_transient = error.is_retryable() || error.code() == ErrorCode::UnknownPartition;
         if is_transient { self.retries.pause(error, self.timeout).await } else { Err(error) }

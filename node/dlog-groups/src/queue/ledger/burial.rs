@@ -33,8 +33,8 @@ impl Ledger {
         }
         let Some(dead_letter) = &step.settings.dead_letter else {
             // The topic was taken out of the settings.
-            for Dying { span, reason, .. } in self.dying(usize::MAX) {
-                self.keep_dead(step, span.offsets(), &reason);
+            for Dying { span, .. } in self.dying(usize::MAX) {
+                self.keep_dead(step, span.offsets());
             }
             return;
         };

@@ -28,7 +28,7 @@ impl Ledger {
     }
 
     /// Finishes a part of a run as dead.
-    pub(super) fn keep_dead(&mut self, step: &mut Step<'_>, part: Range<u64>, reason: &str) {
+    pub(super) fn keep_dead(&mut self, step: &mut Step<'_>, part: Range<u64>) {
         self.marks.dead += part.end - part.start;
         if step.keeps_dead {
             self.dead.insert(step, part.clone());
@@ -36,7 +36,7 @@ impl Ledger {
             self.count_dropped(step, part.end - part.start);
         }
         self.runs.replace(step, part.clone(), None);
-        let fate = Fate::Dead { reason: reason.to_owned(), is_kept: step.keeps_dead };
+        let fate = Fate::Dead { is_kept: step.keeps_dead };
         let span = Span::new(self.runs.partition, part);
         step.messages.push(Message::GivenUp { queue: step.queue.to_owned(), span, fate });
     }

@@ -140,7 +140,7 @@ impl QueueApi {
         if offsets.is_empty() {
             return Ok(found);
         }
-        let examiner = self.examiner(search.delay_max_ms);
+        let examiner = self.examiner(search.span, search.delay_max_ms);
         let wanted = Wanted { offsets, bytes_max: SEARCH_BYTES_MAX, is_plain: true };
         let reader = PartitionReader::new(&replica, isolation);
         for piece in reader.pieces(&self.splits, self.context().memory(), &wanted).await? {

@@ -33,7 +33,8 @@ pub(super) fn check_topic(topic: &TopicInfo) -> Result<(), ErrorDetail> {
     topic_facts(topic).check_dead_letters().map_err(invalid_argument)
 }
 
-/// Logs jobs that are finished without an accept or a copy.
+/// Logs jobs that are finished without an accept or a copy. A reason may quote its job, so the log
+/// gets none.
 pub(in crate::api) fn log_given_up(context: &NodeContext, queue: &str, span: Span, fate: &Fate) {
     let catalogue = context.catalogue();
     let topic =
@@ -41,38 +42,13 @@ pub(in crate::api) fn log_given_up(context: &NodeContext, queue: &str, span: Spa
     let queue = &*dlog_core::text::escape(queue);
     let Span { index: partition, first, .. } = span;
     let last = span.end - 1;
-    match fate {
-        Fate::Lost => tracing::warn!(
-            queue,
-            topic,
-            partition,
-            first,
-            last,
-            "jobs are lost: their records were deleted"
-        ),
-        Fate::Dead { reason, is_kept: true } => {
-            tracing::warn!(
-                queue,
-                topic,
-                partition,
-                first,
-                last,
-                reason,
-                "jobs are dead, and can be retried"
-            );
-        }
-        Fate::Dead { reason, is_kept: false } => {
-            tracing::warn!(
-                queue,
-                topic,
-                partition,
-                first,
-                last,
-                reason,
-                "jobs are dead, and no topic keeps them"
-            );
-        }
-    }
+    let what = match fate {
+        Fate::Lost => "jobs are lost: their records were deleted",
+        Fate::Dead { is_kept: true } => "jobs are dead, and can be retried",
+        Fate::Dead { is_kept: false } => "jobs are dead, and no topic keeps them",
+        Fate::Dropped { why } => &format!("jobs are dead, and no topic keeps them: {why}"),
+    };
+    tracing::warn!(queue, topic, partition, first, last, "{what}");
 }
 
 impl QueueApi {

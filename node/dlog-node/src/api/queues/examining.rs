@@ -135,6 +135,7 @@ mod tests {
         }
         let examiner = Examiner {
             delay_max: Duration::from_secs(1),
+            retention: None,
             refuses_seconds: false,
             now: TimestampMs(10),
             is_clock_confirmed: true,

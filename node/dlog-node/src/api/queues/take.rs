@@ -374,7 +374,7 @@ impl QueueApi {
         if !taken.answer.reads_times() {
             return vec![Part::Due(span, batch)];
         }
-        let examiner = Examiner { is_hurried, ..self.examiner(taken.answer.delay_max_ms) };
+        let examiner = Examiner { is_hurried, ..self.examiner(span, taken.answer.delay_max_ms) };
         let wanted = u64::from(take.count).saturating_sub(taken.count());
         let Examined { parts, in_seconds } = examine(&examiner, take.holder, span, batch, wanted);
         if let Some((offset, time)) = in_seconds {
@@ -384,12 +384,16 @@ impl QueueApi {
         parts
     }
 
-    pub(super) fn examiner(&self, delay_max_ms: u32) -> Examiner {
+    pub(super) fn examiner(&self, span: Span, delay_max_ms: u32) -> Examiner {
+        let catalogue = self.context().catalogue();
+        let is_strict = catalogue.level() >= LEVEL_OF_DEFAULT_DELAYS;
+        let age_limit = catalogue.topic(span.partition().0).and_then(|it| it.settings.age_limit());
         let clocks = self.context().clock_agreement();
         let confirmed = clocks.confirmed_clock();
         Examiner {
             delay_max: Duration::from_millis(delay_max_ms.into()),
-            refuses_seconds: self.context().catalogue().level() >= LEVEL_OF_DEFAULT_DELAYS,
+            retention: if is_strict { age_limit.map(Duration::from_millis) } else { None },
+            refuses_seconds: is_strict,
             now: confirmed.map_or_else(|| clocks.best_guess(), dlog_core::AgreedTime::time),
             is_clock_confirmed: confirmed.is_some(),
             is_hurried: false,
