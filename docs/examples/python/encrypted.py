@@ -1,7 +1,7 @@
 """Writes and reads encrypted records with a Kafka client. It needs `confluent-kafka` and `cryptography`.
 
     encrypted.py write TOPIC --encrypt-to PUBLIC [--sign-with FILE]    each line of standard input is a record
-    encrypted.py read TOPIC --decrypt-with FILE [--trust PUBLIC]       prints the values
+    encrypted.py read TOPIC --decrypt-with FILE --trust PUBLIC         prints the values
 
 `dlog key new FILE` makes a private key and prints PUBLIC. The format is in envelope.py.
 """

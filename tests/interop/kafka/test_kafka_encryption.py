@@ -100,7 +100,7 @@ class Encryption(unittest.TestCase):
     def test_the_program_stops_at_a_changed_record(self):
         first, second, *rest = sealed(CHANGED)
         encrypted.write(CLUSTER.servers, TOPIC, CHANGED, [first, replace(second, value=flipped(second.value)), *rest])
-        code, printed, said = self.run_example("read", CHANGED, "--decrypt-with", FILES["first"])
+        code, printed, said = self.run_example("read", CHANGED, "--any-producer", "--decrypt-with", FILES["first"])
         self.assertEqual((code, printed), (1, b"first\n"))
         self.assertIn(f"offset 1 of partition {CHANGED}: changed", said)
 

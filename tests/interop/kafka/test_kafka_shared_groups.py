@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import tempfile
 import time
 import unittest
 
@@ -59,7 +60,8 @@ class Shared(unittest.TestCase):
         self.poll_until(lambda: len(self.read) == 4, member)
         member.commit(asynchronous=False)
         command = [nodes.DLOG, "consume", name, "-g", name, "--share", "-F", "-n", "2", "--server", self.nodes.servers]
-        other = subprocess.Popen(command + self.login, stdout=subprocess.PIPE)
+        printed = self.enterContext(tempfile.TemporaryFile())
+        other = subprocess.Popen(command + self.login, stdout=printed)
         self.addCleanup(other.kill)
         self.poll_until(lambda: len(member.assignment()) == 2, member)
         admin = AdminClient(self.settings)
@@ -67,7 +69,8 @@ class Shared(unittest.TestCase):
         self.assertEqual([len(one.target_assignment.topic_partitions) for one in group.members], [2, 2])
         written += self.write(name, "b")
         self.poll_until(lambda: other.poll() == 0, member)
-        self.read += other.communicate()[0].split()
+        printed.seek(0)
+        self.read += printed.read().split()
         written += self.write(name, "c")
         self.poll_until(lambda: set(self.read) == set(written), member)
         self.assertEqual(sorted(self.read), written)

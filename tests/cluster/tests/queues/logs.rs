@@ -113,6 +113,6 @@ fn one_take_passes_a_gap_of_a_million_offsets() {
         assert_eq!((numbers(&jobs), &jobs[0]["delivery"]), (vec![offset], &1.into()));
         ok(&cluster, &format!("queue accept q {}", receipts(&jobs)));
     }
-    await_counts(&cluster, &[]);
+    await_counts(&cluster, &[("lost", 1_000_000)]);
     cluster.finish();
 }
