@@ -4,7 +4,6 @@ use super::ask;
 use crate::Broker;
 use dlog_groups::request::{Join, Joined, Leaver, Membership, Rights, Sync};
 use dlog_groups::{Answer, GroupError, Request, consumer_format};
-use dlog_node::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
@@ -107,8 +106,7 @@ pub async fn join(
 
 /// The topics that the client may not read. A partition of these would stall with this member.
 fn forbidden(broker: &Broker, topics: impl IntoIterator<Item = String>) -> BTreeSet<String> {
-    let may_read = |name: &String| broker.caller.has(Permission::topic(Operation::Read, name));
-    topics.into_iter().filter(|name| !may_read(name)).collect()
+    topics.into_iter().filter(|name| !broker.caller.reads_topic(name)).collect()
 }
 
 fn joined_response(joined: Joined, version: i16) -> JoinGroupResponse {
