@@ -47,7 +47,8 @@ impl Escapes {
 
     fn include(self, text: &str) -> bool {
         // Some spreadsheets trim a cell first.
-        let is_formula = || text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r']);
+        let is_formula =
+            || text.trim_start_matches(' ').starts_with(['=', '+', '-', '@', '\t', '\r']);
         match self {
             Escapes::Nothing => false,
             Escapes::Formulas => is_formula() && !text.parse().is_ok_and(f64::is_finite),
@@ -71,13 +72,9 @@ impl Output {
             ),
             Format::Csv => {
                 let escapes = Escapes::of(args);
-                let header = Vec::from_iter(
-                    names(schema).into_iter().map(|name| csv_cell(name, escapes)),
-                );
-                Output::Csv {
-                    header: (header.join(",") + "\n").into(),
-                    escapes,
-                }
+                let header =
+                    Vec::from_iter(names(schema).into_iter().map(|name| csv_cell(name, escapes)));
+                Output::Csv { header: (header.join(",") + "\n").into(), escapes }
             }
             Format::Parquet => Output::Parquet(unique.clone(), Box::new(parquet::writer(unique)?)),
         })
@@ -115,9 +112,7 @@ impl Output {
                     for (place, cells) in columns.iter().enumerate() {
                         out.extend((place > 0).then_some(b','));
                         let escapes = if cells.is_text() { *escapes } else { Escapes::Nothing };
-                        let text = cells
-                            .text(row)?
-                            .map(|text| csv_cell(text, escapes));
+                        let text = cells.text(row)?.map(|text| csv_cell(text, escapes));
                         out.extend(text.unwrap_or_default().as_bytes());
                     }
                     out.push(b'\n');

@@ -117,7 +117,10 @@ impl Logged {
         let warnings = self.0.take();
         if !warnings.is_empty() {
             let count = warnings.len();
-            tracing::warn!(count, "a statement has warnings, which its client gets in app_metadata");
+            tracing::warn!(
+                count,
+                "a statement has warnings, which its client gets in app_metadata"
+            );
         }
         (!warnings.is_empty()).then(|| serde_json::json!({ "warnings": warnings }).to_string())
     }

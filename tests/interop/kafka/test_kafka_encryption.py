@@ -95,7 +95,9 @@ class Encryption(unittest.TestCase):
     def test_the_program_writes_without_a_signature(self):
         code, _, said = self.run_example("write", UNSIGNED, "--encrypt-to", WORDS["first"], stdin=b"one\ntwo\n")
         self.assertEqual(code, 0, said)
-        self.assertEqual(dlog("consume", TOPIC, "-p", UNSIGNED, "--any-producer", "--decrypt-with", FILES["first"]), b"one\ntwo\n")
+        self.assertEqual(
+            dlog("consume", TOPIC, "-p", UNSIGNED, "--any-producer", "--decrypt-with", FILES["first"]), b"one\ntwo\n"
+        )
 
     def test_the_program_stops_at_a_changed_record(self):
         first, second, *rest = sealed(CHANGED)

@@ -114,7 +114,9 @@ class Lines(unittest.TestCase):
         public = json.loads(run("key new reader.key -o json")[0])["public_key"]
         run("produce sealed --schema sealed-value --transaction --encrypt-to", public, stdin='{"n":1}\n{"n":2}')
         run("produce sealed --schema sealed-value --transaction --encrypt-to", public, stdin='{"n":3}\n{}', code=1)
-        self.assertEqual(run("consume sealed --decode --where /n>1 --any-producer --decrypt-with reader.key")[0], '{"n":2}\n')
+        self.assertEqual(
+            run("consume sealed --decode --where /n>1 --any-producer --decrypt-with reader.key")[0], '{"n":2}\n'
+        )
 
     def test_what_a_rule_encrypts_is_never_written_in_plain_text(self):
         rules = [("domainRules", "ENCRYPT"), ("encodingRules", "ENCRYPT_PAYLOAD"), ("domainRules", "CEL")]

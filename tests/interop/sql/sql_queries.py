@@ -152,5 +152,7 @@ class Queries(Case):
         public = self.dlog("key new reader.key")[0].strip()
         self.topic("sealed", lines({"n": 1}, {"n": 2}), produce=f"--encrypt-to {public}")
         self.assertEqual(self.rows("select sum(n) from sealed", "--any-producer --decrypt-with reader.key"), [(3,)])
-        self.assertEqual(self.rows("select n from sealed where _offset = 1", "--any-producer --decrypt-with reader.key"), [(2,)])
+        self.assertEqual(
+            self.rows("select n from sealed where _offset = 1", "--any-producer --decrypt-with reader.key"), [(2,)]
+        )
         self.assertIn("--decrypt-with", self.failure("select sum(n) from sealed"))
