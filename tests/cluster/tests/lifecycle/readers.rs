@@ -146,8 +146,12 @@ pub fn seeks_by_time(life: &mut Life) {
             let wanted = partition.offset_at(time);
             let is_aborted = found
                 .is_some_and(|at| partition.hidden.contains(&at) && wanted.is_none_or(|w| at < w));
+            // A time between the last record and its transaction's marker finds the end.
+            let end = partition.end();
+            let is_before_marker = (wanted, found) == (None, Some(end))
+                && end.checked_sub(1).is_some_and(|last| partition.hidden.contains(&last));
             assert!(
-                found == wanted || is_aborted,
+                found == wanted || is_aborted || is_before_marker,
                 "ListOffsets of {}/{number} at {time}: {found:?}",
                 topic.name
             );
