@@ -55,6 +55,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn it_listens_on_loopback_unless_the_image_says_otherwise() {
+        for (of_image, listen) in [(None, "127.0.0.1:9092"), (Some("0.0.0.0:9092"), "0.0.0.0:9092")]
+        {
+            let mut args = ServeArgs { dev_listen: of_image.map(Into::into), ..Default::default() };
+            args.add_dev_defaults().expect("valid");
+            assert_eq!(args.listen, Some(vec![listen.to_owned()]));
+        }
+    }
+
+    #[test]
     fn only_a_taken_address_is_replaced() {
         let other = TcpListener::bind("127.0.0.1:0").expect("a port");
         let taken = other.local_addr().expect("an address").to_string();
