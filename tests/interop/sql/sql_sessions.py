@@ -141,3 +141,7 @@ class Sessions(Case):
             self.assertEqual(arrow.do_get(flight.Ticket(query)).read_all().num_rows, 1)
         self.assertEqual(json.loads(chunks[-1].app_metadata.to_pybytes())["warnings"], self.notices)
         self.assertEqual(self.dlog("sql", query)[1], f"warning: {self.notices[0]}\n")
+        # A warning may quote a record, so the log only counts them.
+        logged = self.server.log.read_text()
+        self.assertIn("a statement has warnings", logged)
+        self.assertNotIn(self.notices[0], logged)
