@@ -253,7 +253,8 @@ impl ChangeArgs {
     }
 }
 
-/// A queue that doesn't remember its dead jobs finds them only in its dead-letter topic.
+/// Until the upgrade to version 0.7 is finished, a queue finds its dead jobs only in its present
+/// dead-letter topic.
 fn hidden_letters(before: &QueueDescription, settings: &QueueSettings) -> Option<String> {
     let old = before.dead_letter.as_ref()?;
     (before.dead_waiting.is_none() && settings.dead_letter.as_ref()? != old).then(|| {

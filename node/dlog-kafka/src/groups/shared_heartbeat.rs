@@ -198,15 +198,12 @@ async fn subscribe(
         return Ok(look_up(&catalogue, subscription));
     }
     let caller = broker.caller.clone();
-    let is_open = broker.context().auth().is_open();
     dlog_memory::heavy::run_if(true, async move {
         let names = catalogue.topics().map(|info| info.name.as_str());
         let matches = Pattern::new(&subscription.pattern).and_then(|pattern| pattern.select(names));
         let matches =
             matches.map_err(|text| Refusal(ResponseError::InvalidRegularExpression, text))?;
-        let readable = matches
-            .into_iter()
-            .filter(|name| is_open || caller.has(Permission::topic(Operation::Read, name)));
+        let readable = matches.into_iter().filter(|name| caller.reads_topic(name));
         subscription.matches = readable.map(str::to_owned).collect();
         Ok(look_up(&catalogue, subscription))
     })
