@@ -7,6 +7,9 @@ use dlog_core::error::ErrorReason;
 use std::sync::Once;
 use std::time::Duration;
 
+/// An operator may raise the quota meanwhile, so a client asks again after this time.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
 /// Says once in a process why it is slow.
 pub(crate) fn warn() {
     static WARNED: Once = Once::new();
@@ -19,8 +22,14 @@ pub(crate) fn warn() {
 pub fn wait_after(error: &Error) -> Option<Duration> {
     (error.detail().reason == Some(ErrorReason::Quota)).then(|| {
         warn();
-        Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into())
+        asked_wait(error)
     })
+}
+
+/// The wait that a node has asked for with its error.
+pub(crate) fn asked_wait(error: &Error) -> Duration {
+    let asked = Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into());
+    if error.detail().reason == Some(ErrorReason::Quota) { asked.min(WAIT_MAX) } else { asked }
 }
 
 impl Client {

@@ -100,8 +100,7 @@ impl Tries {
     pub fn next(&mut self, error: &Error, hinted: bool) -> (Next, Duration) {
         let first_hint = hinted && !self.hinted;
         self.hinted = hinted;
-        let asked = Duration::from_millis(error.detail().retry_after_ms.unwrap_or(0).into());
-        let wait = self.backoff.step().max(asked);
+        let wait = self.backoff.step().max(crate::quota::asked_wait(error));
         match error.code() {
             _ if first_hint => (Next::Hinted, Duration::ZERO),
             _ if hinted => (Next::Hinted, wait),

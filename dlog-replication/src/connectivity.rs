@@ -138,6 +138,16 @@ impl Connectivity {
         self.own.metadata_leader.is_none()
             && leaders.any(|leader| !self.own.reaches.contains(&leader))
     }
+
+    /// Whether this node knows no more than a peer that is behind, as at the far end of a chain.
+    /// Only a peer with more links counts, so that two nodes never keep each other behind.
+    fn trails_a_peer_that_is_behind(&self) -> bool {
+        let own = &self.own;
+        let is_ahead = |peer: &PeerState| {
+            peer.catalogue >= own.catalogue && peer.reaches.len() > own.reaches.len()
+        };
+        own.metadata_leader.is_none() && self.peers.values().any(|it| it.is_behind && is_ahead(it))
+    }
 }
 
 /// Decides whether a node has stayed behind its peers. If no connected peer knows more, it hasn't,
@@ -161,6 +171,7 @@ impl CatalogueLag {
             connectivity.misses_metadata_leader().then(|| self.misses_leader_since.unwrap_or(now));
         self.lacks.is_some_and(|(_, since)| now.since(since) >= BEHIND_AFTER)
             || self.misses_leader_since.is_some_and(|since| now.since(since) >= WITHOUT_LEADER_MAX)
+            || connectivity.trails_a_peer_that_is_behind()
     }
 }
 
@@ -232,6 +243,16 @@ mod tests {
         assert!((0..10).all(|second| !is_behind(second, second, second + 1)), "it follows");
         assert!(!is_behind(11, 9, 11) && is_behind(12, 9, 12));
         assert!(!is_behind(13, 9, 0), "the peer that knew more is gone");
+    }
+
+    #[test]
+    fn the_far_end_of_a_chain_is_behind_with_its_neighbour_but_not_the_reverse() {
+        let is_behind_with = |node, peer| {
+            let mut seen = seen_by(node, 4, &[(1, 3), (1, 4), (2, 4)]);
+            seen.peers.entry(NodeId(peer)).and_modify(|peer| peer.is_behind = true);
+            CatalogueLag::default().update(&seen, at(0))
+        };
+        assert!(is_behind_with(4, 3) && !is_behind_with(3, 4));
     }
 
     #[test]

@@ -90,8 +90,9 @@ impl Kind {
             Err(error) if self == Kind::Any && !error.is_retryable() => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        if let Some(foreign) =
-            topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic))
+        if self == Kind::Queue
+            && let Some(foreign) =
+                topics.iter().find(|topic| !queue.topics.iter().any(|own| own == *topic))
         {
             bail!("it has no topic {foreign}");
         }
