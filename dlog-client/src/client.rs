@@ -50,6 +50,7 @@ pub struct Client {
     pub(crate) needs_confirmed: bool,
     pub(crate) has_strict_timeout: bool,
     pub(crate) waits_for_quota: bool,
+    pub(crate) cut: Option<Arc<crate::Cut>>,
 }
 
 #[derive(Debug)]
@@ -191,6 +192,7 @@ impl Client {
             needs_confirmed: false,
             has_strict_timeout: false,
             waits_for_quota: false,
+            cut: None,
         }
     }
 

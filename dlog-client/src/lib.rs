@@ -53,6 +53,7 @@ mod clock;
 mod connection;
 mod consumed;
 mod consumer;
+mod cut;
 mod cut_off;
 mod deadline;
 mod direct;
@@ -109,6 +110,7 @@ pub use bookmark::Bookmark;
 pub use bytes::Bytes;
 pub use client::Client;
 pub use consumer::{ConsumedRecord, Consumer, ConsumerOptions, End, OnGap, ReadLevel, Start};
+pub use cut::Cut;
 pub use dlog_core::filter::{Condition, Filter, FilterError, Selection, Test};
 pub use dlog_core::unique_id::IdParts;
 pub use dlog_core::{

@@ -183,6 +183,8 @@ mutants! {
          whatever its number."
     MarkerIgnoredInCheck "marker-ignored-in-check" "A transaction begins in a partition though its \
          marker came during the check."
+    HoldBeforeMarkers "hold-before-markers" "A cut doesn't wait for the markers of the commits \
+         that were decided before its hold."
     CheckUnconfirmed "check-unconfirmed" "A coordinator answers a check without asking whether it \
          still leads."
     LateRequestTaken "late-request-taken" "A request of the old protocol counts though a newer \

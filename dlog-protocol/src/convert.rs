@@ -100,8 +100,20 @@ impl Isolation {
     }
 }
 
+impl v1::PartitionCut {
+    /// The last stable offset of the cut. A reader that resumes by offset must stop there.
+    pub fn stable_end(&self) -> u64 {
+        self.open_transactions.iter().map(|open| open.first_offset).fold(self.end, u64::min)
+    }
+
+    /// Whether the partition has had transactions.
+    pub fn has_transactions(&self) -> bool {
+        self.offsets.as_ref().is_some_and(|offsets| offsets.has_transactions)
+    }
+}
+
 /// A checked [`v1::ConsumeRequest`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ConsumeInput {
     pub topic: TopicRef,
     pub partition: PartitionIndex,
@@ -122,6 +134,8 @@ pub struct ConsumeInput {
     pub isolation: Isolation,
     /// Whether the stream goes on behind the last stable offset, whatever the isolation.
     pub past_open_transactions: bool,
+    /// The cut as of which it reads. It implies `past_open_transactions` and an end.
+    pub cut: Option<v1::PartitionCut>,
     /// Which records to send, and whether with their values.
     pub selection: Selection,
     /// Records from this time on are sent even if they don't match.
@@ -280,7 +294,12 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
 
     fn try_from(request: v1::ConsumeRequest) -> Result<ConsumeInput, ErrorDetail> {
         let from = offset("from", request.from)?;
-        let until = request.until.map(|until| offset("until", until)).transpose()?;
+        let isolation = Isolation::from_message(request.isolation)?;
+        if request.cut.is_some() && (request.follow || isolation != Isolation::Committed) {
+            return Err(refused("a cut has an end, and only committed records".to_owned()));
+        }
+        let until = request.until.or(request.cut.as_ref().map(|cut| cut.end));
+        let until = until.map(|until| offset("until", until)).transpose()?;
         if let Some(until) = until.filter(|until| *until < from) {
             return Err(refused(format!("until is {until}, before from ({from})")));
         }
@@ -307,10 +326,11 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
             accepts_gaps: request.accepts_gaps,
-            past_open_transactions: request.past_open_transactions,
+            past_open_transactions: request.past_open_transactions || request.cut.is_some(),
+            cut: request.cut,
             selection,
             stop_at: request.stop_timestamp_ms.map(TimestampMs),
-            isolation: Isolation::from_message(request.isolation)?,
+            isolation,
         })
     }
 }

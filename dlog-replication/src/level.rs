@@ -203,6 +203,8 @@ pub const LEVEL_OF_TOPIC_SPREAD: u32 = 10;
 pub const LEVEL_OF_DEFAULT_DELAYS: u32 = 11;
 /// The level from which a users' certificate logs in as a user with a role only if it allows that.
 pub const LEVEL_OF_CERTIFICATE_USERS: u32 = 11;
+/// The level from which every node takes part in a cut, and reads as of one.
+pub const LEVEL_OF_CUTS: u32 = 11;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

@@ -4,12 +4,14 @@ use super::position::Position;
 use super::{ConsumerOptions, End, OnGap, ReadLevel, Start, jumped, out_of_range};
 use crate::admin::{Admin, topic_name};
 use crate::client::Client;
+use crate::cut::Cut;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::isolation::HeldBack;
 use crate::metadata::{NodeInfo, Topic};
 use crate::offsets::{Marks, OffsetsQuery};
-use dlog_core::{Offset, PartitionIndex};
+use dlog_core::{ErrorCode, Offset, PartitionIndex};
+use dlog_protocol::Isolation;
 use dlog_protocol::v1::PartitionOffsets;
 use std::collections::BTreeMap;
 
@@ -19,6 +21,8 @@ pub struct Range {
     pub position: Position,
     /// The offset from which the log has no gaps.
     pub dense_from: u64,
+    /// Whether an open transaction has ended it early.
+    pub is_held_back: bool,
     /// Whether the log already has records to read.
     pub(crate) is_behind: bool,
 }
@@ -46,6 +50,10 @@ pub(crate) async fn find(
     let Wanted { partitions, starts, ends: named_ends, options } = wanted;
     let mut ask =
         Asking { client, topic, partitions, node, options, deadline, local: false, warnings };
+    if client.cut.is_some() && (options.follow || matches!(options.from, Start::Last(_))) {
+        let text = "a consumer at a cut can't follow, or begin with the last records";
+        return Err(Error::rejected(ErrorCode::InvalidArgument, text));
+    }
     let query = options.from.query();
     let mut marks = ask.offsets(query).await?;
     let mut ends = ask.ends(named_ends).await?;
@@ -164,6 +172,8 @@ fn range(
         position: Position { next, until, until_time },
         is_behind: next < high_watermark,
         dense_from,
+        is_held_back: high_watermark.0
+            < asked.map_or(u64::MAX, |end| end.0).min(marks.uncommitted_end),
     })
 }
 
@@ -184,6 +194,9 @@ struct Asking<'a> {
 
 impl Asking<'_> {
     async fn offsets(&mut self, query: OffsetsQuery) -> Result<Vec<PartitionOffsets>, Error> {
+        if let Some(cut) = &self.client.cut {
+            return self.at_cut(cut, query).await;
+        }
         let Some(node) = self.node else {
             return self
                 .client
@@ -214,6 +227,26 @@ impl Asking<'_> {
             }
         }
         self.of_node(node, Marks::Local, query).await
+    }
+
+    /// The offsets of a cut, in which no transaction holds records back.
+    async fn at_cut(&self, cut: &Cut, query: OffsetsQuery) -> Result<Vec<PartitionOffsets>, Error> {
+        let Asking { topic, partitions, deadline, .. } = *self;
+        let mut all = Vec::with_capacity(partitions.len());
+        for partition in partitions {
+            let found = cut.partition((topic.name.as_str(), topic.id), *partition)?;
+            let offsets = found.offsets.clone().unwrap_or_default();
+            all.push(PartitionOffsets { high_watermark: found.end, ..offsets });
+        }
+        if query.at.is_some() {
+            // A search among committed records would stop at an open transaction.
+            let client = self.client.clone().with_isolation(Isolation::Uncommitted);
+            let now = client.leader_offsets(topic, partitions, query, deadline).await?;
+            for (marks, now) in all.iter_mut().zip(now) {
+                marks.at_offset = now.at_offset.filter(|offset| *offset < marks.high_watermark);
+            }
+        }
+        Ok(all)
     }
 
     /// The end of each partition for which the options or `named` have one.

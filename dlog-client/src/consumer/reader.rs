@@ -6,6 +6,7 @@ use super::range::Range;
 use super::{ConsumedRecord, ConsumerOptions, OnGap, ReadLevel, jumped};
 use crate::batch_stream::{BatchStream, CheckedBatches};
 use crate::client::Client;
+use crate::cut::Cut;
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::metadata::{NodeInfo, Topic};
@@ -119,6 +120,9 @@ impl Reader {
         stream.request.linearizable = options.follow && options.read == ReadLevel::Linearizable;
         stream.request.stop_timestamp_ms = position.until_time.map(|at| at.0);
         stream.request.select(client.selection());
+        let part =
+            |cut: &Cut| cut.partition((topic.name.as_str(), topic.id), partition).ok().cloned();
+        stream.request.cut = client.cut.as_deref().and_then(part);
         Reader { client, topic, partition, position, number: 0, options, stream, is_behind }
     }
 

@@ -132,6 +132,16 @@ impl Replica {
         self.producers.table().transactions.open().values().copied().collect()
     }
 
+    /// The offset after the last applied entry, and the transactions that are open there. `None`
+    /// while a snapshot has told it of later ones.
+    pub fn cut(&self) -> Option<(Offset, Vec<OpenTransaction>)> {
+        let view = &self.driver.storage().view;
+        if self.as_of > view.applied() || self.driver.is_installing() || view.awaits_reset {
+            return None;
+        }
+        Some((view.offset_after(view.applied())?, self.open_transactions()))
+    }
+
     /// The producers as of the same entry.
     pub fn producers(&self) -> Vec<ProducerStatus> {
         self.producers.table().statuses()

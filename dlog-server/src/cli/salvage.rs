@@ -51,7 +51,7 @@ fn salvage(args: &BackupArgs) -> anyhow::Result<Exit> {
     report(args, &saved, &missing, &left_out)?;
     let next = format!(
         "next: in a new cluster, {}",
-        text::command("dlog cluster restore", &[args.dir.to_string_lossy()], "--keep-offsets")
+        text::command("dlog cluster restore", &[args.dir.to_string_lossy()], "")
     );
     ensure!(
         missing.is_empty(),

@@ -146,7 +146,10 @@ fn open(
         !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
     let context = Arc::clone(context);
     let topic = topic.name.clone();
-    let options = RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering };
+    let open = input.cut.iter().flat_map(|cut| &cut.open_transactions);
+    let open_at_cut = open.map(|open| (open.producer_id, Offset(open.first_offset))).collect();
+    let options =
+        RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering, open_at_cut };
     Ok(Consumer {
         context,
         reader: PartitionReader::new(&handle, input.isolation),
@@ -223,6 +226,7 @@ impl Consumer {
                         throttled,
                         ..self.answer(read.batches, next)
                     };
+                    self.check_cut(&answer)?;
                     if reads_to_the_end {
                         // A record that was missing may have been replaced by one after the end.
                         until = until.max(Some(Offset(answer.compacted_to)));
@@ -278,11 +282,27 @@ impl Consumer {
 
     /// The offset at which the stream's reads must stop.
     fn bound(&self, progress: &ReplicaProgress) -> Offset {
-        if self.input.past_open_transactions {
+        // A replica that hasn't reached the end may lack the abort of a batch that it has.
+        let knows_aborts = self.input.until.is_none_or(|until| until <= progress.durable_bound);
+        if self.input.past_open_transactions && knows_aborts {
             progress.durable_bound
         } else {
             self.reader.bound(progress)
         }
+    }
+
+    /// Without transactions, a reader can go on to where compaction has come, and tears nothing.
+    fn check_cut(&self, answer: &ConsumeResponse) -> Result<(), ErrorDetail> {
+        let Some(cut) = &self.input.cut else { return Ok(()) };
+        let has_transactions = self.reader.replica.progress().has_transactions;
+        if answer.compacted_to <= cut.stable_end() || !has_transactions {
+            return Ok(());
+        }
+        let text = format!(
+            "compaction has replaced records of {}/{} while they were read; begin again",
+            self.topic, self.input.partition
+        );
+        Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text))
     }
 
     /// Sends an answer without batches, which tells the client that the stream is alive.

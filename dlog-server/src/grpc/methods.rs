@@ -51,7 +51,7 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
         ("dlog.v1.Members", "Heartbeat" | "FetchPositions") => Entry::Login,
         (
             "dlog.v1.Transactions",
-            "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort",
+            "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort" | "Cut",
         ) => Entry::Login,
         ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
         ("dlog.v1.Replicas", "Salvage" | "DescribeDeletion") => Entry::Login,

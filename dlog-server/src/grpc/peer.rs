@@ -95,6 +95,13 @@ impl Peer for PeerService {
         respond(self.0.write_marker(request.into_inner()).await)
     }
 
+    async fn cut_step(
+        &self,
+        request: Request<v1::CutStepRequest>,
+    ) -> Result<Response<v1::CutStepResponse>, Status> {
+        respond(self.0.cut_step(request.into_inner()).await)
+    }
+
     async fn probe_tier(
         &self,
         request: Request<v1::ProbeTierRequest>,

@@ -108,6 +108,7 @@ fn table(id_of_a: u64) -> Vec<(&'static str, Vec<Right>, Vec<u8>)> {
         row!("Transactions/List", [], ListTransactionsRequest { all: true }),
         row!("Transactions/Describe", [id(Describe)], DescribeTransactionRequest { transactional_id: t() }),
         row!("Transactions/Abort", [id(Write)], AbortTransactionRequest { transactional_id: t() }),
+        row!("Transactions/Cut", [topic(Read)], CutRequest { topics: Vec::from_iter(a()) }),
         row!("Kv/Get", [topic(Read)], GetKeyRequest { topic: a() }),
         row!("Kv/List", [topic(Read)], ListKeysRequest { topic: a() }),
         row!("Kv/AppendIf", [topic(Write)], AppendIfRequest { write: write.clone(), condition: Condition::End(0) }),

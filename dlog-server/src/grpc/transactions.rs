@@ -50,6 +50,13 @@ impl Transactions for TransactionsService {
         respond(self.0.context(), self.0.describe(&caller(&request), request.into_inner()).await)
     }
 
+    async fn cut(
+        &self,
+        request: Request<v1::CutRequest>,
+    ) -> Result<Response<v1::CutResponse>, Status> {
+        respond(self.0.context(), self.0.cut(&caller(&request), request.into_inner()).await)
+    }
+
     async fn abort(
         &self,
         request: Request<v1::AbortTransactionRequest>,

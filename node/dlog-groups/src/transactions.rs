@@ -4,13 +4,16 @@
 //!
 //! `id.rs` has the rules for one id, `active.rs` its timeouts, markers and waiting callers, and
 //! `stored.rs` its format. Only ids with a transaction that is open or ending stay in memory.
+//! `holds.rs` puts off commits for a cut.
 
 mod active;
+mod holds;
 mod id;
 pub mod recovery;
 mod request;
 mod stored;
 
+pub use holds::{HOLD_MAX, Scope};
 pub use request::{
     Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Request, State, Target,
     TransactionError,
@@ -24,6 +27,7 @@ use active::Active;
 use dlog_core::MonotonicTime;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{ProducerEpoch, TRANSACTIONAL_ID_BYTES_MAX};
+use holds::Holds;
 use id::Id;
 use std::collections::BTreeMap;
 
@@ -36,6 +40,7 @@ pub(crate) struct Transactions<C> {
     /// The ids that aren't idle, or whose state in the store is outdated.
     active: BTreeMap<String, Active<C>>,
     connections: Connections<String>,
+    holds: Holds<C>,
 }
 
 impl<C> Transactions<C> {
@@ -46,7 +51,12 @@ impl<C> Transactions<C> {
     ) -> Result<Transactions<C>, String> {
         let load = |(name, id): (String, Id)| (name.clone(), Active::new(name, id, now, epoch_max));
         let active = stored::load_busy(state)?.into_iter().map(load).collect();
-        Ok(Transactions { epoch_max, active, connections: Connections::new(now) })
+        Ok(Transactions {
+            epoch_max,
+            active,
+            connections: Connections::new(now),
+            holds: Holds::new(),
+        })
     }
 
     pub(crate) fn note_first(&mut self) {
@@ -82,12 +92,22 @@ impl<C> Transactions<C> {
                     outcome,
                 );
             }
+            Request::Hold { hold, scope, within } => {
+                let until = now.monotonic.plus(within.min(HOLD_MAX));
+                self.holds.begin(hold, (scope, until), caller, outcome);
+            }
+            Request::Release { hold } => {
+                // A newer coordinator may have decided commits.
+                outcome.reads = true;
+                let released = self.holds.release(hold, outcome);
+                active::answer(caller, Ok(released), outcome);
+            }
             request => {
                 // A deposed coordinator must neither confirm nor refuse anything.
                 outcome.reads |= !(matches!(request, Request::Check { .. })
                     && mutants::is(Mutant::CheckUnconfirmed));
                 match self.activate(now, state, &request) {
-                    Ok(active) => active.take(now, request, caller, outcome),
+                    Ok((active, holds)) => active.take(now, (request, caller), holds, outcome),
                     Err(error) => active::answer(caller, Err(error), outcome),
                 }
             }
@@ -100,7 +120,7 @@ impl<C> Transactions<C> {
         now: Now,
         state: &impl StateView,
         request: &Request,
-    ) -> Result<&mut Active<C>, TransactionError> {
+    ) -> Result<(&mut Active<C>, &mut Holds<C>), TransactionError> {
         let name = request.id().filter(|id| (1..=TRANSACTIONAL_ID_BYTES_MAX).contains(&id.len()));
         let name = name.ok_or(TransactionError::InvalidId)?;
         if !self.active.contains_key(name) {
@@ -117,7 +137,7 @@ impl<C> Transactions<C> {
             );
         }
         self.note_connection(now.monotonic, name, request)?;
-        Ok(self.active.get_mut(name).expect("just inserted"))
+        Ok((self.active.get_mut(name).expect("just inserted"), &mut self.holds))
     }
 
     fn note_connection(
@@ -146,14 +166,19 @@ impl<C> Transactions<C> {
     }
 
     pub(crate) fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) {
-        self.active.retain(|_, active| active.finish(now, outcome));
+        self.active.retain(|_, active| active.finish(now, &mut self.holds, outcome));
+        let lacks_marker = |scope: &Scope| {
+            self.active.values().any(|active| active.lacks_commit_marker(scope))
+                && !mutants::is(Mutant::HoldBeforeMarkers)
+        };
+        self.holds.finish(now.monotonic, lacks_marker, outcome);
     }
 
     pub(crate) fn next_step(&self) -> Option<MonotonicTime> {
-        self.active.values().filter_map(Active::next_step).min()
+        self.active.values().filter_map(Active::next_step).chain(self.holds.next_step()).min()
     }
 
     pub(crate) fn into_callers(self) -> impl Iterator<Item = C> {
-        self.active.into_values().flat_map(Active::into_callers)
+        self.active.into_values().flat_map(Active::into_callers).chain(self.holds.into_callers())
     }
 }

@@ -6,6 +6,7 @@ pub mod admission;
 pub mod append;
 pub mod cluster;
 pub mod copy;
+pub mod cuts;
 pub mod diagnostics;
 pub mod direct_routes;
 pub mod first_batches;

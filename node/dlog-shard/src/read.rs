@@ -158,6 +158,16 @@ pub fn drop_hidden(read: &mut BatchRead) {
     });
 }
 
+/// Removes the batches of the transactions that were open at a cut, whatever has become of them.
+/// `open` has the first offset of each, by its producer.
+pub fn drop_open(read: &mut BatchRead, open: &BTreeMap<i64, Offset>) {
+    let is_open = |header: BatchHeader| {
+        header.is_transactional()
+            && open.get(&header.producer_id).is_some_and(|first| header.base_offset >= *first)
+    };
+    read.batches.retain(|batch| !BatchHeader::decode(batch).is_ok_and(is_open));
+}
+
 /// The offsets within `range` of each batch that isn't hidden.
 pub fn visible_offsets(mut read: BatchRead, range: &Range<Offset>) -> Vec<Range<Offset>> {
     drop_hidden(&mut read);

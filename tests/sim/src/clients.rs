@@ -99,6 +99,8 @@ pub enum Asker {
         /// Counts its attempts.
         attempt: u64,
     },
+    /// The reader that takes cuts, at a log on a node.
+    Cutter { attempt: u64, log: LogId, node: usize },
     /// A node that has sent a check or a marker.
     Node {
         /// Counts the calls of all nodes.

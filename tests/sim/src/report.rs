@@ -216,6 +216,8 @@ pub struct Counts {
     pub timeouts: u64,
     /// Instances of a transactional id that have ended because a newer one fenced them.
     pub fenced: u64,
+    /// Cuts of the topics that a reader has taken.
+    pub cuts_read: u64,
     /// Times at which a transactional id was out of epochs.
     pub new_producer_ids: u64,
     /// Lists of aborts in logs.
@@ -348,8 +350,8 @@ impl fmt::Display for Report {
         )?;
         write!(
             f,
-            " commits={} aborts={} timeouts={} fenced={}",
-            c.commits, c.aborts, c.timeouts, c.fenced
+            " commits={} aborts={} timeouts={} fenced={} cuts_read={}",
+            c.commits, c.aborts, c.timeouts, c.fenced, c.cuts_read
         )?;
         write!(f, " faults={} repaired={} starts_held={}", c.faults, c.repaired, c.starts_held)?;
         write!(f, " decayed={} lost={} refused_starts={}", c.decayed, c.lost, c.refused_starts)?;

@@ -6,7 +6,8 @@ mod clocks;
 mod cluster;
 mod committed_reads;
 pub mod coordinators;
-pub mod directory;
+pub mod cuts;
+mod directory;
 mod disks;
 mod ends;
 mod faults;
@@ -142,6 +143,8 @@ pub enum Event {
     Bury { replica: ReplicaId, life: u64, burial: Box<Burial> },
     /// A transactional producer goes on.
     Transact { instance: usize, attempt: u64 },
+    /// The reader of cuts goes on.
+    Cut { attempt: u64 },
     /// Somebody reads committed records.
     ReadCommitted,
     /// A reconciler looks at its catalogue.
@@ -353,6 +356,9 @@ impl World {
         if self.options.transactions.is_some() {
             self.schedule.after(MILLISECOND, Event::ReadCommitted);
         }
+        if self.options.shape == Shape::Transactions {
+            self.schedule.after(MILLISECOND, Event::Cut { attempt: 0 });
+        }
         if self.options.shape == Shape::Tables {
             self.schedule.after(MILLISECOND, Event::Tables);
         }
@@ -422,6 +428,7 @@ impl World {
             Event::Bury { replica, life, burial } => self.on_bury(replica, life, &burial),
             Event::ResendGroup { client, attempt } => self.on_resend_group(client, attempt),
             Event::Transact { instance, attempt } => self.on_transact(instance, attempt),
+            Event::Cut { attempt } => self.on_cut(attempt),
             Event::ReadCommitted => self.on_read_committed()?,
             Event::Reconcile { node, life } => self.on_reconcile(node, life),
             Event::FoundTopics => self.on_found_topics(),

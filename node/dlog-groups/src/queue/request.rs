@@ -177,6 +177,8 @@ pub enum SavedState {
     Dead,
     /// They are listed only because they were hurried, and may be retried by their letters.
     Finished,
+    /// Only for a restore: they are finished, whatever workers have done with them.
+    Final,
     /// The last range of a partition. It is empty, and no later job was ever handed out.
     New,
 }

@@ -5,6 +5,7 @@
 //! partition couldn't tell the batches of two transactions apart. The next transaction is
 //! registered meanwhile, so that its commit doesn't add to the wait.
 
+use super::holds::{Holds, Scope};
 use super::id::{Id, Last};
 use super::{Answer, Described, Protocol, Request, State, Target, TransactionError, stored};
 use crate::machine::Now;
@@ -39,6 +40,14 @@ pub(super) struct Active<C> {
     unmarked: BTreeMap<Target, MonotonicTime>,
     ending_since: MonotonicTime,
     waiting: Vec<(C, MonotonicTime, Wait)>,
+    put_off: Option<PutOff<C>>,
+}
+
+/// A commit that waits for a cut.
+struct PutOff<C> {
+    /// The commit, and the later requests that would end its transaction and must not overtake it.
+    requests: Vec<(Request, C)>,
+    until: MonotonicTime,
 }
 
 /// What follows for a caller when the ending transaction has ended.
@@ -82,6 +91,7 @@ impl<C> Active<C> {
             unmarked,
             ending_since: now,
             waiting,
+            put_off: None,
         };
         active.begin_markers(now);
         active
@@ -95,13 +105,69 @@ impl<C> Active<C> {
         stored::describe(&self.name, &self.id)
     }
 
-    pub fn take(&mut self, now: Now, request: Request, caller: C, outcome: &mut Outcome<C>) {
+    /// Whether it has decided to commit, and a target in the scope may not know that yet.
+    pub fn lacks_commit_marker(&self, scope: &Scope) -> bool {
+        self.id.state() == State::Committing && self.unmarked.keys().any(|it| scope.has(it))
+    }
+
+    pub fn take(
+        &mut self,
+        now: Now,
+        (request, caller): (Request, C),
+        holds: &mut Holds<C>,
+        outcome: &mut Outcome<C>,
+    ) {
+        if self.put_off.is_none() && matches!(request, Request::End { commits: true, .. }) {
+            let until = self.held_until(now.monotonic, holds);
+            self.put_off = until.map(|until| PutOff { requests: Vec::new(), until });
+        }
+        match (&mut self.put_off, &request) {
+            (Some(put_off), Request::Init { .. } | Request::End { .. } | Request::Abort { .. }) => {
+                put_off.requests.push((request, caller))
+            }
+            _ => self.take_now(now, (request, caller), holds, outcome),
+        }
+    }
+
+    /// Until when cuts put off the commit of the open transaction. That is never past its timeout.
+    fn held_until(&self, now: MonotonicTime, holds: &mut Holds<C>) -> Option<MonotonicTime> {
+        let (Some(open), None) = (&self.id.open, &self.id.ending) else { return None };
+        let until = holds.put_off(now, &open.targets)?;
+        Some(self.deadline.map_or(until, |deadline| deadline.min(until)))
+    }
+
+    /// Handles the requests that were put off, once their wait is over.
+    fn resume(&mut self, now: Now, holds: &mut Holds<C>, outcome: &mut Outcome<C>) {
+        let Some(until) = self.put_off.as_ref().map(|put_off| put_off.until) else { return };
+        let is_held = self.held_until(now.monotonic, holds).is_some_and(|it| now.monotonic < it);
+        if now.monotonic >= until || !is_held {
+            outcome.reads = true;
+            for asked in self.put_off.take().into_iter().flat_map(|put_off| put_off.requests) {
+                self.take_now(now, asked, holds, outcome);
+            }
+        }
+    }
+
+    fn take_now(
+        &mut self,
+        now: Now,
+        (request, caller): (Request, C),
+        holds: &mut Holds<C>,
+        outcome: &mut Outcome<C>,
+    ) {
+        let was_ending = self.id.ending.is_some();
         match self.handle(now, request, outcome) {
             Ok(Handled::Answer(ready)) => answer(caller, Ok(ready), outcome),
             Ok(Handled::Waits(wait)) => {
                 self.waiting.push((caller, now.monotonic.plus(WAIT_MAX), wait))
             }
             Err(error) => answer(caller, Err(error), outcome),
+        }
+        if let Some(ending) = &self.id.ending
+            && ending.marker.commits
+            && !was_ending
+        {
+            holds.note_commit(&ending.transaction.targets);
         }
     }
 
@@ -161,7 +227,11 @@ impl<C> Active<C> {
                     Answer::Ended { next, is_complete: awaits_markers || self.id.ending.is_none() };
                 if awaits_markers { after_markers(ended) } else { Handled::Answer(ended) }
             }
-            Request::List | Request::Marked { .. } | Request::Forget(_) => {
+            Request::List
+            | Request::Hold { .. }
+            | Request::Release { .. }
+            | Request::Marked { .. }
+            | Request::Forget(_) => {
                 unreachable!("not about one id")
             }
         })
@@ -306,9 +376,11 @@ impl<C> Active<C> {
     }
 
     /// Ends a step. Returns whether the id has to stay in memory.
-    pub fn finish(&mut self, now: Now, outcome: &mut Outcome<C>) -> bool {
-        self.release(now, outcome);
+    pub fn finish(&mut self, now: Now, holds: &mut Holds<C>, outcome: &mut Outcome<C>) -> bool {
+        self.release(now, holds, outcome);
         self.keep_deadline(now);
+        // A commit that has waited comes before the timeout.
+        self.resume(now, holds, outcome);
         if self.id.ending.is_none()
             && self.deadline.is_some_and(|deadline| deadline <= now.monotonic)
         {
@@ -354,7 +426,7 @@ impl<C> Active<C> {
     }
 
     /// Serves the callers whose wait is over, in the order in which they came.
-    fn release(&mut self, now: Now, outcome: &mut Outcome<C>) {
+    fn release(&mut self, now: Now, holds: &mut Holds<C>, outcome: &mut Outcome<C>) {
         for (caller, until, wait) in std::mem::take(&mut self.waiting) {
             let has_ended = self.id.ending.is_none();
             let result = match wait {
@@ -364,7 +436,7 @@ impl<C> Active<C> {
                 }
                 Wait::Request(request) if has_ended => {
                     outcome.reads = true;
-                    self.take(now, request, caller, outcome);
+                    self.take(now, (request, caller), holds, outcome);
                     continue;
                 }
                 Wait::Description => Ok(Answer::Described(self.describe())),
@@ -390,10 +462,12 @@ impl<C> Active<C> {
             .chain(timeout)
             .chain(self.store_at)
             .chain(self.resume_at)
+            .chain(self.put_off.as_ref().map(|put_off| put_off.until))
             .min()
     }
 
     pub fn into_callers(self) -> impl Iterator<Item = C> {
-        self.waiting.into_iter().map(|(caller, ..)| caller)
+        let put_off = self.put_off.into_iter().flat_map(|put_off| put_off.requests);
+        self.waiting.into_iter().map(|(caller, ..)| caller).chain(put_off.map(|(_, caller)| caller))
     }
 }

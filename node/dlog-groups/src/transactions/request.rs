@@ -1,8 +1,10 @@
 //! The requests to the coordinator of a transactional id, its answers and its errors.
 
+use super::Scope;
 use crate::request::Partition;
 use dlog_core::transaction::{Check, Marker, ProducerEpoch, TRANSACTIONAL_ID_BYTES_MAX};
 use dlog_core::{MonotonicTime, ProducerId};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The most partitions of a transaction.
@@ -66,6 +68,17 @@ pub enum Request {
     },
     /// The ids of this coordinator whose transaction is open or ending, or has just ended.
     List,
+    /// Puts off the commits in a scope, for at most [`super::HOLD_MAX`]. The answer comes when the
+    /// earlier commits have their markers there. Each attempt at a cut has a new number.
+    Hold {
+        hold: u64,
+        scope: Arc<Scope>,
+        within: Duration,
+    },
+    /// Ends a hold.
+    Release {
+        hold: u64,
+    },
     /// Deletes the idle ids that [`super::expired`] has found, unless they were used since.
     Forget(Vec<(String, i64)>),
     /// What became of a [`crate::message::Message::Marker`]. It gets no answer.
@@ -88,7 +101,9 @@ impl Request {
             | Request::Describe { id }
             | Request::Marked { id, .. } => Some(id),
             Request::Check { check, .. } => Some(&check.transactional_id),
-            Request::List | Request::Forget(_) => None,
+            Request::List | Request::Hold { .. } | Request::Release { .. } | Request::Forget(_) => {
+                None
+            }
         }
     }
 }
@@ -125,6 +140,15 @@ pub enum Answer {
     Described(Described),
     /// To [`Request::List`], and empty to [`Request::Forget`].
     Listed(Vec<Described>),
+    /// To [`Request::Hold`].
+    Held,
+    /// To [`Request::Release`].
+    Released {
+        /// Whether no commit in its scope was decided since the hold began.
+        has_lasted: bool,
+        /// Whether a commit has waited for it.
+        has_put_off: bool,
+    },
 }
 
 /// A transactional id and its newest transaction.

@@ -11,7 +11,7 @@ use crate::shard::replicas::ReplicaHandle;
 use crate::shard::replicas::ends::EndAsked;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
-use dlog_core::{LogId, PartitionIndex};
+use dlog_core::{LogId, Offset, PartitionIndex};
 use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
 use dlog_protocol::{Isolation, ListOffsetsInput};
 use std::sync::Arc;
@@ -122,9 +122,7 @@ impl Asked {
             Isolation::Committed => self.handle.progress().last_stable().min(high_watermark),
             _ => high_watermark,
         };
-        // After a snapshot, the committed start may be above the end that this replica knows.
-        let log_start =
-            self.handle.committed_log_start().min(high_watermark).max(self.handle.log_start());
+        let log_start = log_start(&self.handle, high_watermark);
         let reader = PartitionReader::new(&self.handle, isolation);
         let at_offset = match request.at {
             Some(at) => reader.find_time(TimeQuery::AtOrAfter(at), end, deadline).await?,
@@ -146,19 +144,36 @@ impl Asked {
             }
             None => None,
         };
-        let compacted = self.handle.compacted();
         Ok(PartitionOffsets {
-            log_start: log_start.0,
-            hidden_below_start: self.handle.hidden_below(log_start),
-            high_watermark: end.0,
-            uncommitted_end: high_watermark.0,
-            has_transactions: self.handle.progress().has_transactions,
             at_offset: at_offset.map(|offset| offset.0),
             last_records_offset,
             records_below,
-            compacted_to: compacted.to.0,
-            tombstones_below: compacted.tombstones_below.0,
-            ..PartitionOffsets::default()
+            ..marks(&self.handle, end, high_watermark)
         })
+    }
+}
+
+fn log_start(handle: &ReplicaHandle, high_watermark: Offset) -> Offset {
+    // After a snapshot, the committed start may be above the end that this replica knows.
+    handle.committed_log_start().min(high_watermark).max(handle.log_start())
+}
+
+/// The offsets of a replica whose log ends at `end` for its reader.
+pub(super) fn marks(
+    handle: &ReplicaHandle,
+    end: Offset,
+    high_watermark: Offset,
+) -> PartitionOffsets {
+    let log_start = log_start(handle, high_watermark);
+    let compacted = handle.compacted();
+    PartitionOffsets {
+        log_start: log_start.0,
+        hidden_below_start: handle.hidden_below(log_start),
+        high_watermark: end.0,
+        uncommitted_end: high_watermark.0,
+        has_transactions: handle.progress().has_transactions,
+        compacted_to: compacted.to.0,
+        tombstones_below: compacted.tombstones_below.0,
+        ..PartitionOffsets::default()
     }
 }

@@ -227,6 +227,13 @@ impl PeerApi {
         targets::answer_marker(self.context(&request.cluster_id)?, request).await
     }
 
+    pub async fn cut_step(
+        &self,
+        request: v1::CutStepRequest,
+    ) -> Result<v1::CutStepResponse, ErrorDetail> {
+        super::cuts::steps::answer(self.context(&request.cluster_id)?, request).await
+    }
+
     pub async fn probe_tier(
         &self,
         request: &v1::ProbeTierRequest,

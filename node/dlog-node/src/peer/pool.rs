@@ -378,6 +378,20 @@ impl PeerPool {
         self.answered(node, timeout, client.write_marker(request)).await.map(drop)
     }
 
+    /// Lets `node` run a step of a cut.
+    ///
+    /// # Errors
+    /// As [`PeerPool::digests`].
+    pub async fn cut_step(
+        &self,
+        node: NodeId,
+        mut request: dlog_protocol::v1::CutStepRequest,
+        timeout: Duration,
+    ) -> Result<dlog_protocol::v1::CutStepResponse, ErrorDetail> {
+        request.cluster_id = self.cluster.0.to_vec().into();
+        self.answered(node, timeout, self.client(node)?.cut_step(request)).await
+    }
+
     /// Lets `node` run a step of a check of the object store.
     ///
     /// # Errors

@@ -75,6 +75,11 @@ pub enum ShardMessage {
     Checked { replica: ReplicaId, check: CheckId, result: Result<u64, ErrorDetail> },
     /// Asks for the producers that a partition remembers.
     Producers { replica: ReplicaId, reply: oneshot::Sender<Vec<ProducerStatus>> },
+    /// Asks for [`dlog_consensus::Replica::cut`].
+    Cut {
+        replica: ReplicaId,
+        reply: oneshot::Sender<Option<(dlog_core::Offset, Vec<dlog_consensus::OpenTransaction>)>>,
+    },
     /// Asks for the end of a log, which a leader confirms with a read index.
     ReadIndex { replica: ReplicaId, reply: oneshot::Sender<ReplyResult> },
     /// Delete the records below `to`. A leader replies once the new log start is committed.

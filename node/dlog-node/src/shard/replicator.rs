@@ -242,6 +242,9 @@ impl ReplicatorShell {
                 self.checked(replica, check, result)
             }
             ShardMessage::Producers { replica, reply } => drop(reply.send(self.producers(replica))),
+            ShardMessage::Cut { replica, reply } => {
+                drop(reply.send(self.replicator.host().get(replica).and_then(|it| it.cut())))
+            }
             ShardMessage::ReadIndex { replica, reply } => {
                 self.ask(replica, reply, |request| Input::ReadIndex { request });
             }

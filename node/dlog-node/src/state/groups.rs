@@ -1,6 +1,7 @@
 //! The coordinators of consumer groups and transactions on this node.
 
 pub mod coordinator;
+pub(crate) mod cuts;
 mod deleted_topics;
 pub(crate) mod lists;
 mod measured;
@@ -39,6 +40,7 @@ pub struct Groups {
     pub(crate) backlogs: Mutex<BTreeMap<(String, Partition), Backlog>>,
     pub(crate) times_in_seconds: TimesInSeconds,
     pub(crate) waiting: waiting::WaitingMembers,
+    pub(crate) cuts: cuts::CutQueue,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
 }
@@ -85,6 +87,7 @@ impl Groups {
             backlogs: Mutex::default(),
             times_in_seconds: TimesInSeconds::default(),
             waiting: Default::default(),
+            cuts: Default::default(),
             took_over,
             led,
         }

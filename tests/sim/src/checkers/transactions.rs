@@ -3,6 +3,8 @@
 //! Each transaction is a *transfer*: it takes the next input of its transactional id, writes a
 //! debit to one topic and the credits to another, and commits the offset after that input.
 
+pub mod cuts;
+
 use crate::clients::batches::key_of;
 use dlog_core::transaction::{Abort, Marker};
 use dlog_core::{BatchHeader, Frame, FrameKind, LogId, LogIndex, Offset, ProducerId};
@@ -25,6 +27,7 @@ struct Transfer {
 #[derive(Clone, Copy, Debug)]
 struct Stored {
     key: u64,
+    producer: ProducerId,
     next: Offset,
     /// What its marker says.
     commits: Option<bool>,
@@ -60,6 +63,7 @@ pub struct Transactions {
     ids: BTreeMap<usize, Progress>,
     /// What the markers of each transaction have said, by its id and number.
     decisions: BTreeMap<(String, u64), bool>,
+    cuts: Vec<cuts::Cut>,
 }
 
 impl Transactions {
@@ -182,6 +186,7 @@ impl Transactions {
             if header.is_transactional() {
                 let stored = Stored {
                     key: key_of(&frame.payload),
+                    producer,
                     next: frame.next_offset(),
                     commits: None,
                 };
@@ -271,6 +276,9 @@ impl Transactions {
             }
         }
         let is_all_seen = self.logs.keys().all(is_seen);
+        if is_all_seen {
+            self.cuts.iter().try_for_each(|cut| self.check_cut(cut))?;
+        }
         for (id, Progress { moved, fetched, .. }) in &self.ids {
             let is_ahead = moved.last().is_some_and(|last| last >= fetched);
             if is_ahead || (is_all_seen && moved.len() as i64 != *fetched) {

@@ -75,7 +75,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
             (Place::Cluster(Shape::Compaction), 40)
         }
         Mutant::TombstoneInFirstPass => (Place::Cluster(Shape::Compaction), 10),
-        Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber => {
+        Mutant::MarkerBeforeDecision | Mutant::MarkerOfAnyNumber | Mutant::HoldBeforeMarkers => {
             (Place::Cluster(Shape::Transactions), 30)
         }
         Mutant::AbortedShown => (Place::Cluster(Shape::Transactions), 10),

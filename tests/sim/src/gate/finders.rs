@@ -20,6 +20,8 @@ const FINDERS: &[(&str, &str)] = &[
     ("the floor", "tiering: the floor"),
     ("trims and limits", "tiering: the log start"),
     ("retention expires", "tiering: the log start"),
+    ("a cut tears", "cuts"),
+    ("a cut lacks", "cuts"),
     ("is torn", "transactions: torn"),
     ("transaction", "transactions"),
     ("which are still needed", "replica: dropped too soon"),

@@ -142,6 +142,7 @@ impl World {
             Asker::PartitionQueue { queue, .. } => Some(self.queues[queue].log),
             Asker::Run { log, .. }
             | Asker::End { log, .. }
+            | Asker::Cutter { log, .. }
             | Asker::Retention { log }
             | Asker::Cleaner { log, .. } => Some(log),
             Asker::Coordinator { replica, .. } | Asker::Keeper { replica, .. } => {
@@ -206,6 +207,10 @@ impl World {
             }
             (Asker::Instance { instance, attempt }, answer) => {
                 self.on_instance_answer(instance, attempt, answer)
+            }
+            (Asker::Cutter { attempt, log, node }, answer) => {
+                self.on_cut_answer(attempt, (log, node), answer);
+                Ok(())
             }
             (Asker::Node { call, .. }, answer) => {
                 self.on_call_answer(asker, call, answer);

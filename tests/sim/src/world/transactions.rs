@@ -28,6 +28,7 @@ const LATE_ONE_IN: u8 = 16;
 pub struct Transactions {
     pub(super) instances: Vec<Instance>,
     pub(super) calls: Calls,
+    pub(super) cutter: super::cuts::Cutter,
     /// The logs that keep their ids and groups.
     pub(super) logs: Vec<LogId>,
     /// When the last committed transfer of each id began, in nanoseconds.

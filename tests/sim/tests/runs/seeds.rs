@@ -188,6 +188,7 @@ fn transactions_are_whole_and_only_committed_ones_are_read() {
         ("commits", sum(&reports, |c| c.commits)),
         ("aborts", sum(&reports, |c| c.aborts)),
         ("timeouts", sum(&reports, |c| c.timeouts)),
+        ("cuts", sum(&reports, |c| c.cuts_read)),
         ("fenced instances", sum(&reports, |c| c.fenced)),
         ("ids out of epochs", sum(&reports, |c| c.new_producer_ids)),
         ("lists of aborts", sum(&reports, |c| c.abort_lists)),

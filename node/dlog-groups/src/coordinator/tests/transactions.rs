@@ -328,3 +328,78 @@ fn a_timeout_goes_on_at_each_new_coordinator_but_not_by_a_wrong_clock() {
         assert_eq!(world.state(), state, "after {ms} ms more");
     }
 }
+
+fn hold(topic: u64) -> Request {
+    let scope = transactions::Scope { topics: [TopicId(topic)].into(), has_groups: false };
+    Request::Transaction(Ask::Hold { hold: 1, scope: scope.into(), within: Duration::MAX })
+}
+
+impl World {
+    fn with_open_transaction() -> World {
+        let mut world = World::with_producer();
+        assert!(world.ask(register(0, 0, NEW)).is_ok());
+        world
+    }
+
+    fn released(&mut self) -> (bool, bool) {
+        match self.ask(Ask::Release { hold: 1 }) {
+            Ok(Said::Released { has_lasted, has_put_off }) => (has_lasted, has_put_off),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_hold_waits_for_the_markers_of_a_commit() {
+    let mut world = World::with_open_transaction();
+    assert_eq!(world.ended(end(0, true, NEW)), Ok(at(1)));
+    let held = world.send(hold(1));
+    assert!(!world.answers.contains_key(&held));
+    world.mark(true);
+    assert_eq!(world.said(held), Ok(Said::Held));
+    assert_eq!(world.released(), (true, false));
+}
+
+#[test]
+fn a_commit_waits_for_the_release_and_no_abort_overtakes_it() {
+    let mut world = World::with_open_transaction();
+    world.send(hold(1));
+    let commit = world.send(Request::Transaction(end(0, true, NEW)));
+    let abort = world.send(Request::Transaction(end(0, false, NEW)));
+    assert_eq!(world.state(), State::Open);
+    assert_eq!(world.released(), (true, true));
+    assert!(world.said(commit).is_ok());
+    assert_eq!(world.said(abort), Err(InvalidState));
+}
+
+#[test]
+fn a_hold_puts_off_neither_other_topics_nor_aborts() {
+    for (topic, commits) in [(2, true), (1, false)] {
+        let mut world = World::with_open_transaction();
+        world.send(hold(topic));
+        assert_eq!(world.ended(end(0, commits, NEW)), Ok(at(1)));
+        assert_eq!(world.released(), (true, false));
+    }
+}
+
+#[test]
+fn a_hold_ends_by_itself_and_before_the_transaction_times_out() {
+    for (age_ms, wait_ms) in [(0, 2_000), (TIMEOUT_MS - 100, 100)] {
+        let mut world = World::with_open_transaction();
+        world.pass(age_ms);
+        world.send(hold(1));
+        let commit = world.send(Request::Transaction(end(0, true, NEW)));
+        world.pass(wait_ms);
+        assert!(world.said(commit).is_ok());
+        assert_eq!(world.released(), (false, true));
+    }
+}
+
+#[test]
+fn a_hold_that_has_ended_still_counts_if_nothing_has_committed() {
+    let mut world = World::with_open_transaction();
+    world.send(hold(1));
+    world.pass(10_000);
+    assert_eq!(world.released(), (true, false));
+    assert_eq!(world.released(), (false, false), "a new coordinator doesn't know it either");
+}

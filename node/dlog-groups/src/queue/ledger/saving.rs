@@ -2,7 +2,7 @@
 //!
 //! Workers go on meanwhile. The list judges each offset at one moment, whatever its state, so it
 //! misses no job. A restore adds offsets from `next` on, and below it corrects only what an earlier
-//! restore has left. So it touches no job of a worker, and can be repeated.
+//! restore has left. So it can be repeated, and touches a worker's job only to finish it.
 
 use super::Ledger;
 use crate::queue::Step;
@@ -53,9 +53,23 @@ impl Ledger {
         })
     }
 
+    /// Finishes the jobs that wait or are locked, whoever has touched them. Returns whether there
+    /// were any.
+    fn restore_final(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> bool {
+        let runs = self.runs.within(offsets).filter(|(_, it)| !matches!(it.state, State::Dying(_)));
+        let parts = Vec::from_iter(runs.map(|(part, _)| part));
+        for part in &parts {
+            self.finish(step, part.clone());
+        }
+        !parts.is_empty()
+    }
+
     /// Takes the part of a range that no worker or operator has reached, and finishes the new jobs
     /// before it. Returns whether that has changed anything.
     pub(in crate::queue) fn restore(&mut self, step: &mut Step<'_>, saved: Saved) -> bool {
+        if saved.state == SavedState::Final {
+            return self.restore_final(step, saved.span.offsets());
+        }
         let from = self.marks.restored_from.unwrap_or(self.marks.next);
         let offsets = saved.span.first.max(from)..saved.span.end;
         if saved.span.end <= self.marks.next && self.has(offsets.clone(), &saved) {
@@ -85,7 +99,7 @@ impl Ledger {
                 self.restore_dead(step, offsets.clone());
                 None
             }
-            SavedState::Finished | SavedState::New => {
+            SavedState::Finished | SavedState::Final | SavedState::New => {
                 self.dead.remove(step, offsets.clone());
                 None
             }

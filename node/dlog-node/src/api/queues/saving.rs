@@ -93,6 +93,11 @@ impl QueueApi {
             return Ok(v1::RestoreJobsResponse::default());
         }
         self.check_may_exist(&request.queue).await?;
+        // A mirror does this all the time, which would push the changes of people out of the audit.
+        let catalogue = self.context().catalogue();
+        let is_mirrored = topics.iter().all(|name| {
+            catalogue.topic_by_name(name).is_some_and(|topic| topic.settings.mirrors().is_some())
+        });
         let topics = Vec::from_iter(topics).join(",");
         let what = format!("restore jobs of queue {} in {topics}", quote(&request.queue));
         let carry_out = async {
@@ -104,7 +109,7 @@ impl QueueApi {
             }
             self.restore_here(request).await
         };
-        let what = self.groups.passes_on().then_some(what);
+        let what = (self.groups.passes_on() && !is_mirrored).then_some(what);
         audit::record(self.context(), caller, what, carry_out, |answer| answer.restored > 0).await
     }
 
@@ -145,7 +150,7 @@ fn to_message(catalogue: &Catalogue, saved: Saved) -> v1::SavedJobs {
             v1::SavedState::Dying
         }
         SavedState::Dead => v1::SavedState::Dead,
-        SavedState::Finished => v1::SavedState::Finished,
+        SavedState::Finished | SavedState::Final => v1::SavedState::Finished,
         SavedState::New => v1::SavedState::New,
     };
     message.set_state(state);
@@ -178,6 +183,7 @@ fn from_message(catalogue: &Catalogue, saved: v1::SavedJobs) -> Result<Saved, Er
         }
         v1::SavedState::Dying => SavedState::Dying(saved.reason),
         v1::SavedState::Dead => SavedState::Dead,
+        v1::SavedState::Finished if saved.is_final => SavedState::Final,
         v1::SavedState::Finished => SavedState::Finished,
         v1::SavedState::New => SavedState::New,
         _ => return Err(invalid_argument("the state of saved jobs is missing or unknown")),

@@ -2,6 +2,7 @@
 //! request to the coordinator's node, which handles it with the same functions.
 
 use super::{ask, check_enabled, list_here};
+use crate::api::cuts;
 use crate::api::groups::gathering::Part;
 use crate::api::groups::{GroupApi, forwarded};
 use crate::auth::{Caller, Operation, Permission};
@@ -196,6 +197,15 @@ impl TransactionApi {
             return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
         }
         Ok(v1::AbortTransactionResponse { transaction: described.map(|it| visible(caller, it)) })
+    }
+
+    /// See [`cuts::take`].
+    pub async fn cut(
+        &self,
+        caller: &Caller,
+        request: v1::CutRequest,
+    ) -> Result<v1::CutResponse, ErrorDetail> {
+        cuts::take(&self.groups, caller, request).await
     }
 
     /// Checks what every call about one id needs, before it is forwarded.

@@ -28,7 +28,7 @@ fn damaged(context: &NodeContext, status: &Status) -> Option<NodeTrouble> {
             "stop the producers, and run `dlog cluster backup DIR --node {node} --topic NAME \
              --with-unconfirmed`, also for each other node that has a partition of the topic. If \
              `dlog cluster restore DIR --check` then names no other gap, run `dlog topic delete \
-             NAME` and `dlog cluster restore DIR --keep-offsets`"
+             NAME` and `dlog cluster restore DIR`"
         )
     };
     let (detail, next) = if let Some(reason) = &status.stuck {

@@ -10,8 +10,9 @@ use dlog_core::{Offset, TimestampMs};
 use dlog_memory::Reservation;
 use dlog_metrics::Traffic;
 use dlog_protocol::gaps;
-use dlog_shard::read::{drop_hidden, trim};
+use dlog_shard::read::{drop_hidden, drop_open, trim};
 use dlog_storage::BatchRead;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// How a reader wants its records.
@@ -21,6 +22,8 @@ pub struct RecordOptions {
     /// Whether the client takes a gap for damage.
     pub needs_fillers: bool,
     pub filtering: Option<Filtering>,
+    /// The first offset of each transaction that was open at the reader's cut, by its producer.
+    pub open_at_cut: BTreeMap<i64, Offset>,
 }
 
 /// The batches for one answer.
@@ -62,7 +65,7 @@ impl PartitionReader {
         mut answer: Answer<'_>,
         Range { start: from, end: bound }: Range<Offset>,
         until: Option<Offset>,
-        RecordOptions { bytes_max, needs_fillers, filtering }: &'a RecordOptions,
+        RecordOptions { bytes_max, needs_fillers, filtering, open_at_cut }: &'a RecordOptions,
     ) -> Result<impl Future<Output = Result<Chunk, ErrorDetail>> + use<'a>, ErrorDetail> {
         let (read, wait) =
             if filtering.as_ref().is_some_and(|filtering| filtering.selection.is_offsets_only) {
@@ -82,6 +85,7 @@ impl PartitionReader {
         let has_transactions = self.replica.progress().has_transactions;
         if has_transactions {
             drop_hidden(&mut read);
+            drop_open(&mut read, open_at_cut);
         }
         if *needs_fillers && (has_transactions || from < self.replica.compacted().to) {
             read = filling::fill(read, from, *bytes_max, &mut memory);

@@ -4,12 +4,17 @@ use super::ReplicaHandle;
 use crate::base::clock::wall_clock;
 use crate::base::errors::shutting_down;
 use crate::shard::inbox::ShardMessage;
-use dlog_consensus::ProducerStatus;
+use dlog_consensus::{OpenTransaction, ProducerStatus};
 use dlog_core::Offset;
-use dlog_core::error::ErrorDetail;
+use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::transaction::{AbortIndex, CheckId, Marker};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// The pause before a replica is asked again that has yet to apply what it has written.
+const APPLIED_SOON: Duration = Duration::from_millis(1);
 
 impl ReplicaHandle {
     /// The aborted transactions. They are complete below every last stable offset that
@@ -37,6 +42,28 @@ impl ReplicaHandle {
         let (reply, answer) = oneshot::channel();
         self.inbox.send(ShardMessage::Producers { replica: self.replica, reply });
         answer.await.unwrap_or_default()
+    }
+
+    /// An end of the log that is at least `confirmed`, and the transactions that are open there.
+    pub(crate) async fn cut(
+        &self,
+        confirmed: Offset,
+        deadline: Instant,
+    ) -> Result<(Offset, Vec<OpenTransaction>), ErrorDetail> {
+        if !self.progress().has_transactions {
+            return Ok((confirmed, Vec::new()));
+        }
+        self.readable(confirmed, deadline).await?;
+        while Instant::now() < deadline {
+            let (reply, answer) = oneshot::channel();
+            self.inbox.send(ShardMessage::Cut { replica: self.replica, reply });
+            match answer.await.map_err(|_| shutting_down())? {
+                Some((end, open)) if end >= confirmed => return Ok((end, open)),
+                _ => tokio::time::sleep(APPLIED_SOON).await,
+            }
+        }
+        let text = "the replica hasn't applied its log in time";
+        Err(ErrorDetail::rejected(ErrorCode::NotYetAvailable, Stage::Replication, text))
     }
 
     /// Returns once the log has the marker, or is known to need none.

@@ -127,3 +127,20 @@ fn a_later_backup_corrects_an_earlier_one_until_a_worker_comes() {
     let progress = world.progress();
     assert_eq!((progress.start, progress.dead, progress.first_kept), (8, 1, Some(4)));
 }
+
+#[test]
+fn jobs_that_a_later_backup_has_finished_are_so_also_after_a_worker_came() {
+    let mut world = World::with_large_queue(SETTINGS);
+    world.exchange(take(1, 3, 0..4));
+    world.exchange(settle(1, 0..1, Verdict::Release));
+    let done =
+        [Saved { span: span(0..2), state: SavedState::Final, deliveries: 0, is_hurried: false }];
+    assert_eq!(
+        [(); 2].map(|()| world.tell(restore(&done))),
+        [1, 0].map(|it| Ok(Told::Changed(it)))
+    );
+    world.fail_over_at_level_10();
+    world.pass(120_000);
+    let left = finish_due(&mut world).into_iter().map(|(offset, ..)| offset);
+    assert!(left.eq(2..8));
+}
