@@ -1,10 +1,13 @@
 //! `dlog cluster backup` and `dlog cluster restore`: every record is restored unchanged, however
 //! often either is interrupted. Damage and conflicting content give clear errors.
 
+mod bank;
 mod changes;
 mod files;
 mod long;
+mod moments;
 mod renaming;
+mod same_log;
 mod survivor;
 
 use dlog_cluster_tests::cluster::partitions;
@@ -111,15 +114,11 @@ fn fill(cluster: &Cluster, random: &mut Random, count: usize) {
     cluster.dlog(["topic", "alter", TRIMMED, "--config", "retention.bytes="]).ok();
 }
 
-/// All records, sorted. Offsets are omitted where a restore changes them.
+/// All records, sorted.
 #[track_caller]
 fn records(cluster: &Cluster, topic: &str) -> Vec<String> {
     let ran = cluster.dlog(["consume", topic, "-f", "json"]).bound(Duration::from_secs(600)).ok();
-    let mut lines = ran.json_lines();
-    for line in lines.iter_mut().filter(|_| topic == TRIMMED) {
-        line.as_object_mut().expect("a record").remove("offset");
-    }
-    let mut lines: Vec<String> = lines.iter().map(Value::to_string).collect();
+    let mut lines: Vec<String> = ran.json_lines().iter().map(Value::to_string).collect();
     lines.sort();
     lines
 }
@@ -345,7 +344,7 @@ fn damage_and_other_content_are_refused_in_words() {
 }
 
 #[test]
-fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
+fn a_group_goes_on_at_the_same_record_after_a_restore() {
     let turn = Turn::take("backup-groups");
     let mut random = Random::new("backup-groups");
     let [source, target] =
@@ -371,7 +370,7 @@ fn a_group_goes_on_at_the_same_record_though_its_offset_is_another() {
         .expect_says(&["committed offsets were restored: 1"]);
     let log_start =
         |cluster: &Cluster| cluster.describe(TRIMMED)["partitions"][0]["log_start"].clone();
-    assert_ne!(log_start(&source), log_start(&target), "offsets differ");
+    assert_eq!(log_start(&source), log_start(&target));
     for topic in [MIXED, TRIMMED] {
         let [ours, theirs] = [&source, &target].map(|cluster| {
             let rest = read(cluster, topic, &[]);

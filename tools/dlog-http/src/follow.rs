@@ -35,7 +35,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 /// The header that announces the number of records in an export.
 const RECORDS: &str = "dlog-records";
-/// The header that tells of lost records before the start.
+/// The header that tells of lost records before the start, or of those that are held back.
 const WARNING: &str = "dlog-warning";
 /// The last bytes of a record's line.
 const LINE_END: &str = "}\n";
@@ -53,7 +53,13 @@ enum Form {
 #[derive(Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Trailer {
-    Summary { records: usize, next: String },
+    Summary {
+        records: usize,
+        next: String,
+        /// The partitions that an open transaction has ended early.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        held_back: Vec<u32>,
+    },
 }
 
 struct Stream {
@@ -114,7 +120,14 @@ async fn start(mut call: Call, options: ReadOptions, span: Span, form: Form) -> 
         answer = answer.with(RECORDS, records);
     }
     let warnings = Recoveries::find(&call, &ranges).await?.warnings(call.name(), &ranges);
-    if let Some(first) = warnings.first() {
+    let held_back = match (form, source.held_back.first()) {
+        (Form::Lines { .. }, Some(partition)) => Some(format!(
+            "an open transaction holds back the last records of {}/{partition}",
+            call.name()
+        )),
+        _ => None,
+    };
+    if let Some(first) = warnings.first().or(held_back.as_ref()) {
         answer = answer.with(WARNING, first);
     }
     let closing = call.gateway.closing.clone();
@@ -206,6 +219,7 @@ impl Stream {
             end += &json_line(&Trailer::Summary {
                 records: wanted - self.count,
                 next: self.bookmark(&self.ranges),
+                held_back: self.source.held_back.clone(),
             });
         }
         if sink.send(end).await {

@@ -45,6 +45,8 @@ pub struct Source {
     is_all: bool,
     /// The offset of each partition from which there were no gaps.
     dense_from: BTreeMap<u32, u64>,
+    /// The partitions that an open transaction ends early.
+    pub held_back: Vec<u32>,
 }
 
 impl Source {
@@ -160,8 +162,12 @@ impl Span {
     ) -> Result<(Source, Ranges), Problem> {
         let partitions = self.partitions_as_of(call, age).await?;
         let topic = call.admin().topic_id(call.name()).await?;
-        let mut source =
-            Source { topic, is_all: self.partitions.is_empty(), dense_from: BTreeMap::new() };
+        let mut source = Source {
+            topic,
+            is_all: self.partitions.is_empty(),
+            dense_from: BTreeMap::new(),
+            held_back: Vec::new(),
+        };
         if [&self.starts, &self.ends]
             .iter()
             .any(|bookmark| bookmark.topic.is_some_and(|id| id != source.topic))
@@ -219,6 +225,7 @@ impl Span {
             let end = if is_added { None } else { range.position.until };
             ranges.insert(*partition, start.0..end.unwrap_or(start).max(start).0);
             source.dense_from.insert(*partition, range.dense_from);
+            source.held_back.extend((range.is_held_back && !is_added).then_some(*partition));
         }
         // Offsets need less permission than records. A caller without permission to read must get
         // an error, not an empty page.

@@ -59,11 +59,14 @@ struct Job {
     behind: BTreeMap<usize, (u64, Instant)>,
 }
 
-/// Copies until it is cancelled.
+/// Copies until it is cancelled. `after_round` runs between two commits of offsets.
 ///
 /// # Errors
 /// Only at the start.
-pub async fn run(mirror: Arc<Mirror>) -> anyhow::Result<Infallible> {
+pub async fn run(
+    mirror: Arc<Mirror>,
+    mut after_round: impl AsyncFnMut(&Facts),
+) -> anyhow::Result<Infallible> {
     let facts = mirror.first_survey().await?;
     mirror.check_options(&facts).await?;
     if facts.topics.is_empty() {
@@ -84,6 +87,7 @@ pub async fn run(mirror: Arc<Mirror>) -> anyhow::Result<Infallible> {
                 mirror.progress.warn("trying again", format!("{error:#}"));
                 false
             });
+            after_round(&follower.facts).await;
             tokio::time::sleep(if has_begun { SHORT_ROUND } else { ROUND }).await;
         }
     };

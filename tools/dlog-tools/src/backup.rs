@@ -13,6 +13,7 @@ mod topics;
 
 pub use archive::batches::{BatchWriter, Extent};
 pub use archive::gaps::Gap;
+pub(super) use archive::groups::{GroupFile, queues_of};
 pub use archive::new_backup::NewBackup;
 pub use archive::{TopicFile, Unconfirmed};
 pub use create::BackupArgs;

@@ -1,6 +1,7 @@
 //! `dlog mirror`: its flags and its output. The engine is [`dlog_mirror`].
 
 mod args;
+mod jobs;
 mod report;
 
 pub use args::MirrorCommand;
@@ -16,7 +17,11 @@ use dlog_mirror::kafka::Kafka;
 use dlog_mirror::plan::{Options, Purpose};
 use dlog_mirror::verdict::{GROWING, Severity};
 use dlog_mirror::{Mirror, check, follow, once, promote, verify};
+use jobs::JobCopier;
 use std::sync::Arc;
+
+/// The findings that don't hold for a queue whose jobs are copied.
+const UNCOPIED_JOBS: [&str; 2] = ["jobs_redelivered", "dead_jobs_uncopied"];
 
 pub fn run(command: MirrorCommand) -> anyhow::Result<Exit> {
     match command {
@@ -65,8 +70,11 @@ async fn check(args: CheckArgs) -> anyhow::Result<Exit> {
 
 async fn run_on(args: RunArgs) -> anyhow::Result<Exit> {
     let mut signals = StopSignals::listen()?;
-    let following =
-        async { follow::run(connect(&args.source, args.options()?, args.rate).await?).await };
+    let following = async {
+        let mirror = connect(&args.source, args.options()?, args.rate).await?;
+        let mut jobs = JobCopier::new(&args.source, mirror.client());
+        follow::run(mirror, async |facts| jobs.follow(facts).await).await
+    };
     tokio::select! {
         Err(error) = following => Err(error),
         exit = signals.stop() => Ok(exit),
@@ -74,7 +82,11 @@ async fn run_on(args: RunArgs) -> anyhow::Result<Exit> {
 }
 
 async fn run_once(args: RunArgs) -> anyhow::Result<Exit> {
-    let mut report = once::run(&connect(&args.source, args.options()?, args.rate).await?).await?;
+    let mirror = connect(&args.source, args.options()?, args.rate).await?;
+    let mut report = once::run(&mirror).await?;
+    if !args.dry_run {
+        JobCopier::new(&args.source, mirror.client()).follow(&report.facts).await;
+    }
     let accepted = report
         .verdict
         .findings
@@ -131,8 +143,31 @@ async fn promote(args: PromoteArgs) -> anyhow::Result<Exit> {
         }
         .into());
     }
+    if !args.dry_run {
+        copy_last_jobs(&args, mirror.client(), &mut report).await?;
+    }
     report::tell(&report.verdict.findings, |_| Some(false));
     finish(&args, mirror.client(), &mut report).await
+}
+
+async fn copy_last_jobs(
+    args: &PromoteArgs,
+    client: &dlog_client::Client,
+    report: &mut once::Report,
+) -> anyhow::Result<()> {
+    match JobCopier::new(&args.source, client).copy(&report.facts, true).await {
+        Ok(queues) => report.verdict.findings.retain(|finding| {
+            !UNCOPIED_JOBS.contains(&finding.code)
+                || finding.group.as_ref().is_none_or(|group| !queues.contains(group))
+        }),
+        Err(error) if args.accept_loss => out::note(format!("warning: {error:#}")),
+        Err(error) => {
+            let next = "remove the cause, or give up their state with --accept-loss";
+            let message = format!("nothing was promoted: {error:#}\nnext: {next}");
+            return Err(ExitError { exit: Exit::Unsafe, message }.into());
+        }
+    }
+    Ok(())
 }
 
 async fn force(args: PromoteArgs) -> anyhow::Result<Exit> {

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// A source, a target, and the place for a backup.
-fn start(turn: &Turn) -> (Cluster, Cluster, PathBuf) {
+pub(super) fn start(turn: &Turn) -> (Cluster, Cluster, PathBuf) {
     let [source, target] =
         ["source", "target"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     (source, target, turn.dir().join("backup"))
@@ -20,7 +20,7 @@ fn start(turn: &Turn) -> (Cluster, Cluster, PathBuf) {
 
 /// `PARTITION:VALUE` of the records that a `consume` with these arguments prints, sorted.
 #[track_caller]
-fn read(cluster: &Cluster, args: &str) -> String {
+pub(super) fn read(cluster: &Cluster, args: &str) -> String {
     let ran = dlog(cluster, &format!("consume {args} -f %p:%v\\n")).ok();
     let mut lines = Vec::from_iter(ran.text().lines());
     lines.sort_unstable();
@@ -109,9 +109,12 @@ fn trimmed_records_are_not_copied_and_saved_ones_are_announced() {
         .expect_code(0)
         .expect_says(&["zstd/0: retention or a trim deleted 3 records"]);
     let says = ["topic zstd: 5 records that were trimmed or had expired come back"];
-    run(&target, "restore", &dir, &["--dry-run"]).expect_code(0).expect_says(&says);
-    let restored =
-        run(&target, "restore", &dir, &["-o", "json"]).expect_code(0).expect_says(&says).json();
+    let restore = |flags: &[&str]| {
+        let flags = [flags, &["--with-deleted"]].concat();
+        run(&target, "restore", &dir, &flags).expect_code(0).expect_says(&says)
+    };
+    restore(&["--dry-run"]);
+    let restored = restore(&["-o", "json"]).json();
     assert_eq!(restored["topics"][0]["deleted_records"], 5);
     for codec in topics {
         assert_eq!(numbers(&target, codec), Vec::from_iter((5..10).chain(13..20)));
@@ -210,7 +213,7 @@ fn a_restore_notices_a_topic_that_is_made_again_while_it_runs() {
     dlog(&cluster, "produce a").stdin("old\n").ok();
     assert_eq!(read(&cluster, "a --group shop"), "0:old");
     dlog(&cluster, "produce b --compression none")
-        .stdin(("x".repeat(600_000) + "\n").repeat(3))
+        .stdin(("x".repeat(600_000) + "\n").repeat(9))
         .ok();
     run(&cluster, "backup", &dir, &[]).expect_code(0);
     dlog(&cluster, "topic delete b --yes").ok();

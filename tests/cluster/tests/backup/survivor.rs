@@ -173,8 +173,8 @@ mod slow {
             dlog(&cluster, &format!("produce {topic}")).stdin("behind\n").ok();
         }
         assert_eq!(save(&cluster, &dir, "n1").expect_code(0).json()["new_records"], 2);
-        let held_back = run(&cluster, "backup", &dir, &["-o", "json"]).expect_code(0).json();
-        assert_eq!(held_back["held_back"], json!(["aborted/0", "committed/0"]));
+        let unchanged = run(&cluster, "backup", &dir, &["-o", "json"]).expect_code(0).json();
+        assert_eq!(unchanged["new_records"], 0);
 
         aborting.abort();
         committing.commit();

@@ -15,8 +15,8 @@ const RENAMED: &str = "rescued";
 
 #[derive(Default)]
 pub struct Backup {
-    /// What the folder must hold. Its partitions have only the saved records, with their old
-    /// offsets, and the committed offsets that a restore must give.
+    /// What the folder must hold. Its partitions have only the saved records, and the committed
+    /// offsets.
     topics: BTreeMap<&'static str, Topic>,
     table: Option<super::table::Entries>,
     jobs: Vec<super::jobs::Job>,
@@ -80,9 +80,7 @@ pub fn save(saved: &mut Partition, partition: &Partition) {
     let next = saved.rows.last().map_or(0, |row| row.offset + 1);
     saved.rows.extend(partition.from(next));
     saved.sealed.clone_from(&partition.sealed);
-    let moved = |offset: u64| saved.rows.partition_point(|row| row.offset < offset) as u64;
-    saved.committed =
-        partition.committed.iter().map(|(group, offset)| (*group, moved(*offset))).collect();
+    saved.committed.clone_from(&partition.committed);
 }
 
 /// The second cluster, which is started when it is first needed.
@@ -106,7 +104,7 @@ pub fn restore(life: &mut Life) {
     }
     let before = GROUPS.map(|group| committed(second, group));
     let report = second
-        .dlog(["cluster", "restore", "--timeout", "60s", "-o", "json"])
+        .dlog(["cluster", "restore", "--with-deleted", "--timeout", "60s", "-o", "json"])
         .args([dir.join("saved")])
         .ok();
     let restored = report.json()["topics"].as_array().cloned().expect("a list");
@@ -175,17 +173,19 @@ pub fn restore_renamed(life: &mut Life, folder: &Path, saved: &Topic) {
     second(life).dlog(["topic", "delete", RENAMED, "--yes"]).ok();
 }
 
-/// A restore numbers the saved records from 0.
+/// The offsets that the backup has no record for are hidden.
 fn as_restored(saved: &Topic) -> Topic {
-    let renumbered = |saved: &Partition| {
-        let mut restored = Partition::default();
-        for (offset, row) in (0..).zip(&saved.rows) {
-            restored.rows.push(Row { offset, ..row.clone() });
-            restored
-                .sealed
-                .extend(saved.sealed.get(&row.offset).map(|sealed| (offset, sealed.clone())));
+    let with_gaps = |saved: &Partition| {
+        let mut restored = Partition { sealed: saved.sealed.clone(), ..Partition::default() };
+        for row in &saved.rows {
+            restored.hidden.extend(restored.end()..row.offset);
+            let offsets = restored.end()..=row.offset;
+            restored.rows.extend(offsets.map(|offset| Row { offset, ..row.clone() }));
         }
+        restored.sealed.retain(|offset, _| {
+            *offset < restored.rows.len() as u64 && !restored.hidden.contains(offset)
+        });
         restored
     };
-    Topic { partitions: saved.partitions.iter().map(renumbered).collect(), ..saved.clone() }
+    Topic { partitions: saved.partitions.iter().map(with_gaps).collect(), ..saved.clone() }
 }

@@ -79,6 +79,7 @@ fn held_by(
                 .extend(committed.map(|(group, at)| (((*group).to_owned(), subject.clone()), *at)));
             if !replicas_of(life, topic.name, number).iter().any(|holder| holder == node) {
                 partition.log_start = partition.end();
+                partition.committed.values_mut().for_each(|offset| *offset = 0);
                 summary.missing.insert((subject, "not_held".to_owned()));
             } else if open_in == Some(topic.name) {
                 summary.missing.insert((subject, "open_transaction".to_owned()));

@@ -1,4 +1,4 @@
-//! `dlog cluster restore --keep-offsets`.
+//! A restore keeps the offsets of a mirror, with their gaps.
 
 use super::{TOPICS, assert_same, fill, mirror, produce, single};
 use crate::gaps::{numbers, run};
@@ -27,25 +27,16 @@ fn offsets_are_kept_over_an_interrupted_and_a_second_restore() {
     restore("--keep-offsets").expect_code(1).expect_says(&["damaged"]);
     assert_eq!(numbers(&run(&target, "consume compacted")), [2, 3, 5, 700]);
     fs::write(&file, intact).expect("our own file");
-    for topic in ["compacted", "far"] {
-        restore(&format!("--topic {topic}"))
-            .expect_code(11)
-            .expect_says(&["begun with --keep-offsets"]);
-    }
-    restore("--keep-offsets").expect_code(0).expect_says(&["restored 1 records"]);
+    restore("").expect_code(0).expect_says(&["restored 1 records"]);
     assert_same(&source, &target, &TOPICS);
-    restore("--topic trimmed --as dense").expect_code(0);
 
     TOPICS.iter().for_each(|topic| produce(&source, topic, 100..103));
     back_up();
-    restore("--topic trimmed --as dense --keep-offsets")
-        .expect_code(11)
-        .expect_says(&["begun without"]);
-    restore("--keep-offsets").expect_code(0).expect_says(&["restored 15 records"]);
+    restore("").expect_code(0).expect_says(&["restored 15 records"]);
     assert_same(&source, &target, &TOPICS);
     produce(&target, "trimmed", 103..104);
     assert_eq!(numbers(&run(&target, "consume trimmed --group g")), Vec::from_iter(50..104));
-    restore("--keep-offsets").expect_code(0).expect_says(&["already present: 5 topics"]);
+    restore("").expect_code(0).expect_says(&["already present: 5 topics"]);
 
     produce(&source, "trimmed", 200..203);
     back_up();

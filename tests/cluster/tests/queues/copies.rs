@@ -1,5 +1,4 @@
-//! Backups keep a queue's settings and jobs. Mirrors keep its settings and start, so finished jobs
-//! after the start come again.
+//! Backups and mirrors keep a queue's settings and jobs.
 
 use super::{describe, dlog, numbers, ok, receipts, take, with_queue};
 use dlog_cluster_tests::process::Process;
@@ -94,7 +93,7 @@ fn a_seek_keeps_finished_jobs_or_counts_them() {
 }
 
 #[test]
-fn a_mirror_keeps_the_start_and_the_settings() {
+fn a_mirror_keeps_the_jobs_and_the_settings() {
     let turn = Turn::take("queue-mirror");
     let source = source(&turn);
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
@@ -104,12 +103,82 @@ fn a_mirror_keeps_the_start_and_the_settings() {
     mirror("run --once");
     ok(&source, "queue alter q --deliveries 11");
     take(&source, "-n 1");
-    mirror("promote").expect_says(&[
-        "queue q will redeliver up to 1 finished jobs",
-        "has members at the source",
-    ]);
-    assert_copied(&source, &target, &[4, 5, 6, 7]);
+    assert!(
+        !mirror("promote").expect_says(&["has members at the source"]).stderr.contains("redeliver")
+    );
+    assert_copied(&source, &target, &[6, 7]);
     [source, target].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn a_promotion_repeats_no_finished_job_drops_no_dead_one_and_revives_no_discarded_one() {
+    let turn = Turn::take("queue-mirror-jobs");
+    for (name, flags) in [("letters", "--dead-letter failed"), ("kept", "")] {
+        let source = Cluster::start_in(&turn.dir().join(name), 1, &[]);
+        ok(&source, "topic create t failed");
+        source.produce_numbers("t", 0..7);
+        ok(&source, format!("queue create q --topic t --lock 1h {flags}").trim());
+        let targets = ["promote", "promote --force --yes"].map(|verb| {
+            (verb, Cluster::start_in(&turn.dir().join(format!("{name}-{}", verb.len())), 1, &[]))
+        });
+        let mirror =
+            |target, verb| ok(target, &format!("mirror {verb} --source {}", source.servers()));
+        // Job 0 is dead, 1 delayed, 2 accepted, 3 discarded, 4 retried, 5 dead, and 6 new.
+        super::reject_next(&source, "q", 1);
+        ok(&source, &format!("queue release q {} --delay 1h", receipts(&take(&source, "-n 1"))));
+        ok(&source, &format!("queue accept q {}", receipts(&take(&source, "-n 1"))));
+        super::reject_next(&source, "q", 3);
+        targets.iter().for_each(|(_, target)| drop(mirror(target, "run --once")));
+        ok(&source, "queue discard q --job t:0:3 --yes");
+        ok(&source, "queue retry q --job t:0:4");
+        for (verb, target) in &targets {
+            mirror(target, "run --once");
+            mirror(target, verb);
+            let dead = ok(target, "queue jobs q --state dead -o json").json_lines();
+            let mut dead = Vec::from_iter(dead.iter().map(|job| job["offset"].as_u64()));
+            dead.sort_unstable();
+            assert_eq!(dead, [Some(0), Some(5)], "{name}, {verb}");
+            assert_eq!(numbers(&take(target, "-n 9")), [4, 6], "{name}, {verb}");
+        }
+        targets.into_iter().map(|(_, target)| target).chain([source]).for_each(Cluster::finish);
+    }
+}
+
+#[test]
+fn a_standby_that_a_worker_has_touched_repeats_no_job_that_a_later_backup_has_finished() {
+    let turn = Turn::take("queue-standby-touched");
+    let source = with_queue(&turn, 6, "--lock 1h");
+    let standby = Cluster::start_in(&turn.dir().join("standby"), 1, &[]);
+    let folder = turn.dir().join("backup").display().to_string();
+    let follow = || {
+        ok(&source, &format!("cluster backup {folder}"));
+        ok(&standby, &format!("cluster restore {folder} --standby"));
+    };
+    follow();
+    ok(&standby, &format!("queue release q {} --delay 0s", receipts(&take(&standby, "-n 5"))));
+    ok(&source, &format!("queue accept q {}", receipts(&take(&source, "-n 3"))));
+    follow();
+    let mut left = numbers(&take(&standby, "-n 9"));
+    left.sort_unstable();
+    assert_eq!(left, [3, 4, 5]);
+    [source, standby].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn a_retry_after_a_trim_of_finished_jobs_gives_no_other_queue_a_job_again() {
+    let turn = Turn::take("queue-trim-retry");
+    let cluster = with_queue(&turn, 3, "--lock 1h --dead-letter failed");
+    ok(&cluster, "queue create other --topic t");
+    let jobs = ok(&cluster, "queue take other -n 3").json_lines();
+    ok(&cluster, &format!("queue accept other {}", receipts(&jobs)));
+    ok(&cluster, &format!("queue accept q {}", receipts(&take(&cluster, "-n 1"))));
+    super::reject_next(&cluster, "q", 2);
+    ok(&cluster, "topic trim t --finished --yes");
+    assert_eq!(ok(&cluster, "consume t").text(), "1\n2\n");
+    ok(&cluster, "queue retry q --dead");
+    assert_eq!(numbers(&take(&cluster, "-n 9")), [1, 2]);
+    assert_eq!(ok(&cluster, "queue take other -n 9").text(), "");
+    cluster.finish();
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn a_queue_that_a_waiting_consumer_has_made_gets_settings_and_jobs_and_another_i
     let turn = Turn::take("queue-restore-consumer");
     let source = with_queue(&turn, 0, "--delay-max 7d");
     source.produce_numbers("t --delay 3d", 0..1);
-    // Its marker makes the restore renumber the later offsets.
+    // Its marker takes an offset.
     source.produce_numbers("t --transaction", 1..3);
     source.produce_numbers("t --delay 3d", 3..5);
     source.produce_numbers("t", 5..7);
@@ -67,7 +67,7 @@ fn a_queue_that_a_waiting_consumer_has_made_gets_settings_and_jobs_and_another_i
     await_counts(&target, &[("locked", 2), ("delayed", 2), ("dead", 1)]);
     assert_eq!(
         [offsets(&target, "delayed"), offsets(&target, "dead")],
-        [[0, 3].into(), [5].into()]
+        [[0, 4].into(), [6].into()]
     );
     target.finish();
 }

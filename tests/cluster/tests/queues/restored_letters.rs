@@ -25,18 +25,20 @@ fn back_up(turn: &Turn, source: &Cluster) -> (Cluster, String) {
 #[test]
 fn two_jobs_with_one_offset_are_named_by_their_letters() {
     let turn = Turn::take("letters-ambiguous");
-    let source = with_dead_jobs(&turn);
-    ok(&source, "topic trim t --to 2 --yes");
-    let (target, restore) = back_up(&turn, &source);
-    ok(&target, &restore);
-    let refused = dlog(&target, "queue discard q --job t:0:0 --yes").expect_code(1);
-    refused.expect_says(&["discarded 0", "failed:0:6, failed:0:4"]);
-    ok(&target, "queue discard q --job failed:0:4 --job failed:0:7 --yes")
+    let cluster = with_dead_jobs(&turn);
+    ok(&cluster, "topic delete t --yes");
+    ok(&cluster, "topic create t");
+    cluster.produce_numbers("t", 10..12);
+    ok(&cluster, "queue alter q --topic t --from earliest");
+    reject_next(&cluster, "q", 2);
+    let refused = dlog(&cluster, "queue discard q --job t:0:0 --yes").expect_code(1);
+    refused.expect_says(&["discarded 0", "failed:0:8, failed:0:4"]);
+    ok(&cluster, "queue discard q --job failed:0:4 --job failed:0:9 --yes")
         .expect_says(&["discarded 2"]);
-    ok(&target, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:5 --timeout 60s")
+    ok(&cluster, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:5 --timeout 60s")
         .expect_says(&["retried 2"]);
-    assert_eq!(numbers(&take(&target, "-n 9")), [2, 1]);
-    [source, target].into_iter().for_each(Cluster::finish);
+    assert_eq!(numbers(&take(&cluster, "-n 9")), [10, 1]);
+    cluster.finish();
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use super::properties::{self, jaas_option};
 use anyhow::{Context, bail, ensure};
+use dlog_client::Login;
 use dlog_core::text::quote;
 use dlog_protocol::scram::Mechanism;
 use dlog_protocol::tls::{ForeignClient, Trusted};
@@ -29,6 +30,8 @@ pub struct Settings {
     pub servers: Vec<String>,
     pub(super) tls: Option<ForeignClient>,
     pub(super) sasl: Option<Sasl>,
+    /// The CAs of `tls` in PEM form, unless they are the system's.
+    ca: Option<Vec<u8>>,
 }
 
 pub(super) struct Sasl {
@@ -63,7 +66,22 @@ impl Settings {
             servers: servers.map(str::to_owned).collect(),
             tls: protocol.ends_with("SSL").then(|| file.tls()).transpose()?,
             sasl: protocol.starts_with("SASL").then(|| file.sasl()).transpose()?,
+            ca: file.pem(CA).ok().flatten(),
         })
+    }
+
+    /// The same login for dlog's own protocol; `None` without TLS.
+    ///
+    /// # Errors
+    /// If it lacks a CA, or has a password that is no token.
+    pub fn login(&self) -> anyhow::Result<Option<Login>> {
+        if self.tls.is_none() {
+            return Ok(None);
+        }
+        let ca = str::from_utf8(self.ca.as_deref().context("the properties have no CA")?)?;
+        let token = self.sasl.as_ref().map(|sasl| sasl.password.parse()).transpose();
+        let token = token.ok().context("the password in the properties is no token")?;
+        Ok(Some(Login::new(ca, token)?))
     }
 }
 

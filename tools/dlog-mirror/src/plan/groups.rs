@@ -88,7 +88,11 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     }
     // These change with every job, so a running mirror doesn't print them.
     if options.purpose != Purpose::Run {
-        plan.verdict.findings.extend(differences(group));
+        // The jobs of a source that is dlog are copied. A promotion finds out whether that works.
+        let copies_jobs =
+            facts.has_dlog_as_source() && (options.purpose != Purpose::Promote || options.dry_run);
+        let holds = |finding: &Finding| !copies_jobs || finding.code != "jobs_redelivered";
+        plan.verdict.findings.extend(differences(group).filter(holds));
     }
     if options.purpose == Purpose::Promote {
         plan.verdict.findings.extend(dead_jobs(group));

@@ -65,9 +65,7 @@ fn ways_out(facts: &Facts, topic: &Topic, state: State) -> String {
                     &[&topic.name],
                     &format!("--config {SOURCE}={source}"),
                 );
-                next += &format!(
-                    "; if it was restored from this source with --keep-offsets, run `{adopt}`"
-                );
+                next += &format!("; if it was restored from this source, run `{adopt}`");
             }
             next
         }

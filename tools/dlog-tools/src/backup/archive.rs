@@ -7,6 +7,7 @@
 //! users.json                   users, their grants and quotas
 //! topics/NAME/topic.json       settings, and the valid length of each file below
 //! topics/NAME/PARTITION.batches   Kafka record batches, byte for byte as in the cluster
+//! topics/NAME/PARTITION-RUN.tail  those behind a transaction that was open
 //! ```
 //!
 //! A file of batches is synced before `topic.json` records its length. Bytes after that length
@@ -20,6 +21,8 @@ pub mod groups;
 pub mod jobs;
 pub mod letters;
 pub mod new_backup;
+mod staging;
+pub mod tails;
 pub mod users;
 
 use anyhow::{Context, bail};
@@ -36,6 +39,7 @@ use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use tails::Tail;
 
 /// The version of the directory's layout.
 const VERSION: u32 = 1;
@@ -114,6 +118,15 @@ pub struct TopicFile {
     /// The partitions whose files end with records that weren't known to be committed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unconfirmed: BTreeMap<u32, Unconfirmed>,
+    /// The run at whose cut it ends, which is a time in microseconds. `None` if it ends at none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tails: BTreeMap<u32, Tail>,
+    /// The offsets that tails have covered. A cluster that was restored into them may lack a
+    /// transaction that has committed since.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub passed: BTreeMap<u32, Vec<Range<u64>>>,
 }
 
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
@@ -132,24 +145,34 @@ pub struct PassedTransaction {
 }
 
 impl TopicFile {
+    fn extents(&self) -> impl Iterator<Item = &Extent> {
+        self.partitions.iter().chain(self.tails.values().map(|tail| &tail.has))
+    }
+
     pub fn records(&self) -> u64 {
-        self.partitions.iter().map(|partition| partition.records).sum()
+        self.extents().map(|has| has.records).sum()
     }
 
     pub fn bytes(&self) -> u64 {
-        self.partitions.iter().map(|partition| partition.bytes).sum()
+        self.extents().map(|has| has.bytes).sum()
     }
 
-    /// The log start and the end of a partition that is restored with its offsets.
-    pub fn offsets(&self, has: &Extent) -> Range<u64> {
-        let log_start =
-            self.log_starts.get(has.partition as usize).copied().unwrap_or(has.first_offset);
-        let end = has
-            .next_offset
-            .max(log_start)
-            .max(self.read_to.get(&has.partition).copied().unwrap_or(0));
-        // An earlier backup may have saved records below the log start.
-        if has.records > 0 { log_start.min(has.first_offset)..end } else { log_start..end }
+    /// A partition's log start at the newest backup.
+    pub fn log_start(&self, partition: u32) -> u64 {
+        let at = partition as usize;
+        self.log_starts.get(at).copied().unwrap_or(self.partitions[at].first_offset)
+    }
+
+    /// The offset up to which a partition's main file is complete.
+    pub fn stable_end(&self, partition: u32) -> u64 {
+        let read_to = self.read_to.get(&partition).copied().unwrap_or(0);
+        self.partitions[partition as usize].next_offset.max(self.log_start(partition)).max(read_to)
+    }
+
+    /// Where a partition ends after a restore; `None` if the backup lacks it.
+    pub fn end(&self, partition: u32) -> Option<u64> {
+        let of_tail = self.tails.get(&partition).map_or(0, |tail| tail.has.next_offset);
+        self.partitions.get(partition as usize).map(|_| self.stable_end(partition).max(of_tail))
     }
 
     /// The settings that were set.
@@ -162,6 +185,9 @@ impl TopicFile {
     fn is_in_order(&self) -> bool {
         !self.partitions.is_empty()
             && (0..).zip(&self.partitions).all(|(number, has)| has.partition == number)
+            && self.tails.iter().all(|(number, tail)| {
+                tail.has.partition == *number && (*number as usize) < self.partitions.len()
+            })
     }
 }
 
@@ -246,7 +272,7 @@ impl Archive {
     /// # Errors
     /// If it can't be read, or isn't consistent.
     pub fn topic(&self, name: &str) -> anyhow::Result<Option<TopicFile>> {
-        let path = self.topic_path(name);
+        let path = self.current(self.topic_path(name));
         let topic: Option<TopicFile> = read_json(&path)?;
         if topic.as_ref().is_some_and(|topic| topic.name != name || !topic.is_in_order()) {
             bail!(BadFile::new(
@@ -276,41 +302,23 @@ impl Archive {
     /// # Errors
     /// If it can't be written.
     pub fn write_topic(&self, topic: &TopicFile) -> anyhow::Result<()> {
+        self.write_topic_at(&self.topic_path(&topic.name), topic)
+    }
+
+    /// As [`Archive::write_topic`], but it counts only after [`Archive::finish`].
+    ///
+    /// # Errors
+    /// If it can't be written.
+    pub fn stage_topic(&self, topic: &TopicFile) -> anyhow::Result<()> {
+        self.write_topic_at(&staging::staged(&self.topic_path(&topic.name)), topic)
+    }
+
+    fn write_topic_at(&self, path: &Path, topic: &TopicFile) -> anyhow::Result<()> {
         // Other topics go on during the syncs.
         tokio::task::block_in_place(|| {
             private_dir(&self.topic_dir(&topic.name))?;
-            write_json(&self.topic_path(&topic.name), topic)
+            write_json(path, topic)
         })
-    }
-
-    /// How many saved records of a partition come before an offset of the cluster that they came
-    /// from. A restore gives the record at that offset this number as its offset.
-    ///
-    /// # Errors
-    /// As [`BatchReader::records_before`].
-    pub fn records_before(&self, topic: &str, has: Extent, offset: u64) -> anyhow::Result<u64> {
-        Ok(self.records_before_each(topic, has, &[offset])?[0])
-    }
-
-    /// The same for many offsets, which must ascend. The file is read once.
-    ///
-    /// # Errors
-    /// As [`BatchReader::records_before`].
-    pub fn records_before_each(
-        &self,
-        topic: &str,
-        has: Extent,
-        offsets: &[u64],
-    ) -> anyhow::Result<Vec<u64>> {
-        if !has.has_gaps() || offsets.last().is_none_or(|last| *last <= has.first_offset) {
-            return Ok(offsets
-                .iter()
-                .map(|offset| offset.saturating_sub(has.first_offset).min(has.records))
-                .collect());
-        }
-        let path = self.partition_path(topic, has.partition);
-        let mut reader = BatchReader::open(&path, Extent::empty(has.partition), has.bytes)?;
-        offsets.iter().map(|offset| reader.records_before(*offset)).collect()
     }
 
     pub fn topic_path(&self, topic: &str) -> PathBuf {
@@ -510,6 +518,9 @@ mod tests {
             read_to: [(0, 6)].into(),
             open_transactions: vec![PassedTransaction { partition: 0, producer_id: 1, from: 4 }],
             survivors: ["n1".to_owned()].into(),
+            cut: Some(8),
+            tails: [(0, Tail { run: 8, has: Extent::empty(0) })].into(),
+            passed: [(0, vec![6..9, 12..14])].into(),
             gaps: vec![Gap { partition: 0, why: Why::InStore, offsets: Some(0..3) }],
             unconfirmed: [(0, Unconfirmed { node: "n1".into(), from: 4 })].into(),
         };

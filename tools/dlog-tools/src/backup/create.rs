@@ -1,5 +1,5 @@
 //! `dlog cluster backup`: copies topics with their records and settings into a directory. A later
-//! run copies only new records. It reads from the leaders, or with `--node` from one survivor.
+//! run copies only new records. It reads a cut from the leaders, or with `--node` one survivor.
 
 mod copying;
 mod damage;
@@ -8,6 +8,7 @@ mod missing;
 mod origin;
 mod source;
 mod survivor;
+mod tail;
 mod topic;
 mod transactions;
 mod unconfirmed;
@@ -15,18 +16,24 @@ mod unconfirmed;
 use super::archive::{Archive, TopicFile};
 use super::meter::Meter;
 use super::missing::Missing;
+use super::topics::TopicShape;
 use super::{concurrent, selection};
 use anyhow::{Context, anyhow, ensure};
+use dlog_client::v1::PartitionCut;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::{TopicName, text};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::{out, schemas, units};
 use serde_json::{Value, json};
-use source::{Source, SourceTopic};
+use source::{Source, SourceGroups, SourceTopic};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use topic::{TopicBackup, TopicResult};
+use topic::{Run, TopicBackup, TopicResult};
+
+/// How often a backup goes on to a new cut, because retention or compaction has overtaken it.
+const CUTS_MAX: usize = 4;
 
 #[derive(clap::Args, Debug)]
 pub struct BackupArgs {
@@ -132,6 +139,7 @@ impl Backup {
         let (chosen, mut left_out) =
             selection::choose(before.keys().cloned().collect(), &self.args.topic, "the cluster")?;
         let is_deleted = |name: &str| sees_all && !before.contains_key(name);
+        self.archive.settle_staged()?;
         self.archive.drop_stale_offsets()?;
         let removed = self.archive.begin(&chosen, is_deleted)?;
         if !removed.is_empty() {
@@ -140,20 +148,10 @@ impl Backup {
                 selection::list(&removed)
             ));
         }
-        // Committed offsets refer to topics by name. They are saved only for topics that have the
-        // same id before and after, and for partitions that exist afterwards.
-        let groups = self.source.groups(&self.archive, &before).await?;
-        let mut after = self.source.survey(chosen.len()).await?;
-        after.retain(|name, topic| {
-            before.get(name).is_some_and(|before| before.id == topic.shape.id)
-        });
-
-        let mut results = self
-            .all_topics(Vec::from_iter(chosen.iter().map(|name| after.remove(name))), chosen)
-            .await?;
+        let (groups, mut results) = self.to_a_cut(&before, &chosen).await?;
         results.missing.extend(groups.missing);
         let saved = Vec::from_iter(results.done.iter().map(|one| &one.topic));
-        self.archive.write_groups(&groups.all, sees_all, &saved)?;
+        self.archive.stage_groups(&groups.all, sees_all, &saved)?;
         self.archive.note_offset_logs(&saved, groups.lacking.as_ref(), sees_all);
         if self.args.topic.is_empty() {
             self.archive.back_up_users(&self.source.client, self.source.users()).await?;
@@ -180,11 +178,43 @@ impl Backup {
         Ok(results)
     }
 
+    /// Saves the chosen topics, and goes on to a newer cut if one of them had to pass the last.
+    async fn to_a_cut(
+        self: &Arc<Self>,
+        before: &BTreeMap<String, TopicShape>,
+        chosen: &[String],
+    ) -> anyhow::Result<(SourceGroups, Results)> {
+        let is_first = !self.archive.has_topics();
+        let mut cuts = 0;
+        loop {
+            let number = jiff::Timestamp::now().as_microsecond().unsigned_abs();
+            // Committed offsets refer to topics by name. They are saved only for topics that have
+            // the same id before and after, and for partitions that exist afterwards.
+            let (groups, cut) = self.source.moment(&self.archive, before, chosen).await?;
+            let mut after = self.source.survey(chosen.len()).await?;
+            after.retain(|name, topic| before.get(name).is_some_and(|it| it.id == topic.shape.id));
+            let mut found = Vec::from_iter(chosen.iter().map(|name| after.remove(name)));
+            if let Some(cut) = &cut {
+                found.iter_mut().flatten().for_each(|topic| topic.end_at(cut));
+            }
+            let ends = found.iter().flatten().filter_map(|topic| topic.cut.as_ref()?.as_ref().ok());
+            let has_transactions = ends.flatten().any(PartitionCut::has_transactions);
+            let results = self.all_topics(found, chosen.to_vec(), Run { number, is_first }).await?;
+            cuts += 1;
+            let may_be_torn = has_transactions && results.done.iter().any(|one| one.is_overtaken);
+            if !may_be_torn || cuts == CUTS_MAX {
+                return Ok((groups, results));
+            }
+            self.archive.settle_staged()?;
+        }
+    }
+
     /// Saves the topics of these names, several at once. `found` has those that still exist.
     async fn all_topics(
         self: &Arc<Self>,
         found: Vec<Option<SourceTopic>>,
         names: Vec<String>,
+        run: Run,
     ) -> anyhow::Result<Results> {
         let meter = Arc::new(Meter::new(found.iter().flatten().map(|topic| topic.bytes).sum()));
         let mut jobs = Vec::with_capacity(names.len());
@@ -192,7 +222,13 @@ impl Backup {
             let known = found
                 .as_ref()
                 .map_or(Ok(None), |found| topic::saved_part(&self.archive, name, found.shape.id));
-            jobs.push(Arc::clone(self).one_topic(name.clone(), found, known, Arc::clone(&meter)));
+            jobs.push(Arc::clone(self).one_topic(
+                name.clone(),
+                found,
+                known,
+                Arc::clone(&meter),
+                run,
+            ));
         }
         // The schemas come last, so that the backup has those of all its records.
         let last = names
@@ -228,9 +264,11 @@ impl Backup {
         found: Option<SourceTopic>,
         known: anyhow::Result<Option<TopicFile>>,
         meter: Arc<Meter>,
+        run: Run,
     ) -> anyhow::Result<Outcome> {
         let id = found.as_ref().map(|found| found.shape.id);
-        let backup = TopicBackup { source: &self.source, archive: &self.archive, meter: &meter };
+        let backup =
+            TopicBackup { source: &self.source, archive: &self.archive, meter: &meter, run };
         let saving = async { backup.run(found.context("it was deleted")?, known?).await };
         let error = match saving.await {
             Ok(done) => return Ok(Outcome::Done(Box::new(done))),
@@ -293,6 +331,7 @@ impl Backup {
         let end = match &self.args.node {
             Some(node) if self.args.with_unconfirmed => format!("the last record that {node} has"),
             Some(node) => format!("the last commit that {node} knows of"),
+            None if done.iter().all(|one| one.topic.cut.is_some()) => "the same moment".to_owned(),
             None => "the end it had when the copy of its topic began".to_owned(),
         };
         out::note(format!(

@@ -6,18 +6,19 @@ mod committed_offsets;
 mod comparing;
 mod filling;
 mod jobs;
-mod keeping;
 mod letters;
-mod packing;
+pub mod mirrored;
 mod plan;
+mod planning;
 mod queues;
 mod renaming;
 mod report;
 mod schemas;
+mod settings;
 mod survey;
 mod tiering;
 
-use super::archive::batches::{Damage, Extent};
+use super::archive::batches::Damage;
 use super::archive::groups::GroupFile;
 use super::archive::{Archive, TopicFile, users};
 use super::meter::Meter;
@@ -25,14 +26,16 @@ use super::replicas::Replicas;
 use super::{concurrent, topics};
 use crate::queue_losses::Queues;
 use anyhow::{Context, bail, ensure};
+use committed_offsets::Outcome;
 use dlog_client::v1::CopyNote;
 use dlog_client::{Client, ErrorCode, Isolation};
-use dlog_core::{TopicId, TopicName};
+use dlog_core::{Offset, TopicId, TopicName};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::out;
 use filling::PartitionRestore;
-use plan::{Planner, Plans, TopicPlan, by_name};
+use plan::{PartitionPlan, Plans, TopicPlan, by_name};
+use planning::Planner;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -49,9 +52,16 @@ pub struct RestoreArgs {
     /// Restore the one topic that --topic names under this name
     #[arg(long = "as", value_name = "NEW", requires = "topic")]
     new_name: Option<TopicName>,
-    /// Give each record the offset that it had [default: offsets begin at 0, without gaps]
+    /// Has no effect, because every record keeps its offset
     #[arg(long)]
     keep_offsets: bool,
+    /// Also restore the records that were trimmed or had expired at the last backup, as --as does
+    #[arg(long)]
+    with_deleted: bool,
+    /// Leave room for later restores: stop before open transactions, and move no consumer group. A
+    /// last restore without this flag completes the cluster
+    #[arg(long)]
+    standby: bool,
     /// Restore records although the cluster's schemas differ from the backup's, so that they may be
     /// decoded wrongly
     #[arg(long)]
@@ -119,6 +129,16 @@ impl Restore {
         for queue in queues::plan(&admin, &survey.groups, &by_name(&plans)).await? {
             queue.warn();
         }
+        let moves = if self.args.standby {
+            out::note(
+                "this is a standby, so no consumer group is moved; before you use it, restore once \
+                 more without --standby",
+            );
+            Vec::new()
+        } else {
+            committed_offsets::plan(&admin, &survey.groups, &by_name(&plans)).await?
+        };
+        let mut outcomes = Vec::new();
         if self.args.dry_run {
             for plan in &plans {
                 tiering::enable(&self.client, plan, true).await?;
@@ -129,9 +149,8 @@ impl Restore {
         } else {
             let (ids, queues) = self.restore_queues(&plans, &survey.groups).await?;
             let complete = self.execute(&plans, &survey.groups, &ids, &mut survey.damaged).await?;
-            let groups =
-                committed_offsets::restore(&self.client, &self.archive, &survey.groups, &complete);
-            let moved = queues + groups.await?;
+            outcomes = committed_offsets::restore(&admin, moves, &complete).await?;
+            let moved = queues + outcomes.iter().filter(|(_, it)| *it == Outcome::Moved).count();
             if moved > 0 {
                 out::note(format!(
                     "consumer groups whose committed offsets were restored: {moved}"
@@ -143,6 +162,7 @@ impl Restore {
             .await?;
         report::print(&self.args, &plans, &survey)?;
         report::print_damage(&survey);
+        committed_offsets::check_moved(&outcomes)?;
         match survey.problems() {
             0 => Ok(Exit::Done),
             files if self.args.dry_run => bail!("damaged files in the backup: {files}"),
@@ -178,13 +198,13 @@ impl Restore {
         let there = topics::current(&self.client).await?;
         let nodes = usable_nodes(&self.client).await.context("can't list the nodes")?;
         let timeout = self.args.client.timeout();
-        let keeps_offsets = self.args.keep_offsets;
         let planner = Planner {
             client: self.client.clone(),
             archive: Arc::clone(&self.archive),
             timeout,
             nodes,
-            keeps_offsets,
+            with_deleted: self.args.with_deleted || self.args.new_name.is_some(),
+            is_standby: self.args.standby,
         };
         if !self.args.ignore_schemas {
             schemas::check(&planner, &saved, there.get(schemas::TOPIC).map(|shape| shape.id))
@@ -210,13 +230,16 @@ impl Restore {
         if refused.is_empty() {
             return Ok(plans);
         }
-        // No advice to delete the topic: it may have the only copy of its records.
-        let message = format!(
-            "nothing was restored: {}\n\
-             next: restore under another name with --topic NAME --as NEW, or into another cluster, \
-             or name the other topics with --topic",
-            refused.join("; ")
-        );
+        // No advice to delete any topic: it may have the only copy of its records.
+        let elsewhere = "restore under another name with --topic NAME --as NEW, or into another \
+                         cluster, or name the other topics with --topic";
+        let whys = Vec::from_iter(refused.iter().map(|refusal| refusal.why.as_str()));
+        let mut steps = Vec::from_iter(refused.iter().filter_map(|it| it.next.as_deref()));
+        if steps.len() < refused.len() {
+            steps.push(elsewhere);
+        }
+        let message =
+            format!("nothing was restored: {}\nnext: {}", whys.join("; "), steps.join("\nnext: "));
         Err(ExitError { exit: Exit::Unsafe, message }.into())
     }
 
@@ -237,13 +260,15 @@ impl Restore {
             // New records get the offsets after damage, and must not count as finished jobs.
             if !plan.is_done() {
                 let check = || survey::check_records(&self.archive, &[&plan.topic]);
-                tokio::task::block_in_place(check)?.iter().for_each(|damage| plan.end_at(damage));
+                tokio::task::block_in_place(check)?
+                    .iter()
+                    .for_each(|damage| plan.end_at(&self.archive, damage));
             }
         }
         let mut moved = 0;
         // Consumers may have made a queue since the first plan.
         for queue in queues::plan(&self.client.admin(), groups, &by_name(&intact)).await? {
-            moved += queue.restore(&self.client, &self.archive).await?;
+            moved += queue.restore(&self.client).await?;
         }
         Ok((ids, moved))
     }
@@ -257,14 +282,12 @@ impl Restore {
         ids: &BTreeMap<String, TopicId>,
         damaged: &mut Vec<Damage>,
     ) -> anyhow::Result<Plans<'a>> {
-        let share = |plan: &TopicPlan| {
-            let parts = plan.topic.partitions.iter().zip(&plan.missing);
-            let bytes = |(has, missing): (&Extent, &u64)| {
-                has.bytes as f64 * *missing as f64 / has.records.max(1) as f64
-            };
-            parts.map(bytes).sum::<f64>() as u64
+        let share = |PartitionPlan { saved, missing, .. }: &PartitionPlan| {
+            let bytes: u64 = saved.files.0.iter().map(|(_, has)| has.bytes).sum();
+            (bytes as f64 * *missing as f64 / saved.files.records().max(1) as f64) as u64
         };
-        let meter = Arc::new(Meter::new(plans.iter().map(share).sum()));
+        let meter =
+            Arc::new(Meter::new(plans.iter().flat_map(|it| &it.partitions).map(share).sum()));
         let one_topic = |plan: &&TopicPlan| {
             let id = ids.get(&plan.name).copied();
             Arc::clone(self).one_topic((*plan).clone(), id, Arc::clone(&meter))
@@ -346,7 +369,8 @@ impl Restore {
         };
         if !plan.is_done() {
             check_id(plan, id, topics::current_id(&self.client, name).await?)?;
-            admin.alter_topic(name, plan.restore_settings(), false).await?;
+            let change = async { admin.alter_topic(name, plan.restore_settings(), false).await };
+            self.unprotected(plan, change).await?;
         }
         if plan.new_partitions > 0 {
             admin.add_partitions(name, plan.topic.partitions.len() as u32, false).await?;
@@ -360,57 +384,62 @@ impl Restore {
         id: TopicId,
         meter: &Arc<Meter>,
     ) -> anyhow::Result<Vec<Damage>> {
-        let admin = self.client.admin();
-        let topic = &plan.topic;
         let tiering = {
             let _alone = self.enabling_tiering.lock().await;
             tiering::enable(&self.client, plan, false).await?
         };
-        // A leader that knows a new topic knows the settings that it was created with.
-        let config = if plan.there.is_some() { plan.restore_settings() } else { BTreeMap::new() };
-        let name = TopicName::new(&plan.name)?;
-        let lacking = topic
-            .partitions
-            .iter()
-            .zip(&plan.missing)
-            .filter(|(_, missing)| **missing > 0 || plan.keeps_offsets);
-        let jobs = lacking.map(|(has, _)| {
+        let topic = TopicName::new(&plan.name)?;
+        let timeout = self.args.client.timeout();
+        let short =
+            (0..).zip(&plan.partitions).filter(|(_, it)| it.there.end < it.saved.offsets.end);
+        let jobs = short.map(|(partition, PartitionPlan { saved, there, .. })| {
             let client = self.client.clone();
-            let timeout = self.args.client.timeout();
-            let replicas =
-                Replicas { client, topic: name.clone(), id, partition: has.partition, timeout };
-            let path = self.archive.partition_path(&topic.name, has.partition);
-            let restore = PartitionRestore {
-                replicas,
-                config: config.clone(),
-                path,
-                has: *has,
-                meter: Arc::clone(meter),
-            };
-            let keeps_offsets = plan.keeps_offsets;
-            let offsets = topic.offsets(has);
-            async move {
-                if keeps_offsets {
-                    keeping::fill(restore, offsets).await
-                } else {
-                    restore.run().await
-                }
-            }
+            let replicas = Replicas { client, topic: topic.clone(), id, partition, timeout };
+            let meter = Arc::clone(meter);
+            PartitionRestore { replicas, saved: saved.clone(), end_there: there.end, meter }.run()
         });
         let filled = concurrent::partitions(jobs.collect::<Vec<_>>()).await?;
         let damaged: Vec<Damage> = filled.into_iter().flatten().collect();
         if damaged.is_empty() {
-            // The real settings come last: the restored records are old, and retention could delete
-            // them during the restore.
-            admin
-                .alter_topic(
-                    &plan.name,
-                    plan.final_settings().into_iter().chain(tiering).collect(),
-                    false,
-                )
-                .await?;
+            self.unprotected(plan, self.finish(plan, tiering)).await?;
         }
         Ok(damaged)
+    }
+
+    /// Gives a complete topic its log starts, below which it has no record, and its own settings.
+    /// Those come last, because retention could delete records during the restore.
+    async fn finish(
+        &self,
+        plan: &TopicPlan,
+        tiering: BTreeMap<String, String>,
+    ) -> Result<(), dlog_client::Error> {
+        let admin = self.client.admin();
+        let later =
+            (0..).zip(&plan.partitions).filter(|(_, it)| it.there.start < it.saved.offsets.start);
+        let starts =
+            BTreeMap::from_iter(later.map(|(at, it)| (at, Offset(it.saved.offsets.start))));
+        if !starts.is_empty() {
+            admin.trim(&plan.name, &starts).await?;
+        }
+        let config = plan.final_settings().into_iter().chain(tiering).collect();
+        admin.alter_topic(&plan.name, config, false).await.map(drop)
+    }
+
+    /// Lifts a topic's protection for one change.
+    async fn unprotected<T>(
+        &self,
+        plan: &TopicPlan,
+        change: impl Future<Output = Result<T, dlog_client::Error>>,
+    ) -> Result<T, dlog_client::Error> {
+        if !plan.is_protected {
+            return change.await;
+        }
+        let admin = self.client.admin();
+        let setting = |is_on: bool| [(settings::PROTECTED.to_owned(), is_on.to_string())].into();
+        admin.alter_topic(&plan.name, setting(false), false).await?;
+        let changed = change.await;
+        admin.alter_topic(&plan.name, setting(true), false).await?;
+        changed
     }
 }
 

@@ -34,6 +34,10 @@ pub struct SourceArgs {
     /// Properties file of a Java or librdkafka client, with TLS and login for the source
     #[arg(long, value_name = "FILE")]
     source_config: Option<PathBuf>,
+    /// Login file for a source that is dlog, to copy the jobs of its queues [default: the CA and the
+    /// token in --source-config]
+    #[arg(long, value_name = "FILE")]
+    source_login: Option<PathBuf>,
     /// Only this topic, or those with a prefix, like 'orders*'; can be repeated
     /// [default: all that don't begin with __]
     #[arg(long, value_name = "PATTERN", value_parser = Pattern::parse_topic)]
@@ -160,6 +164,10 @@ impl SourceArgs {
             ));
         }
         Ok(settings)
+    }
+
+    pub(super) fn source_login(&self) -> Result<Option<dlog_client::Login>, dlog_client::Error> {
+        self.source_login.as_ref().map(dlog_client::Login::read).transpose()
     }
 
     pub(super) fn names_source(&self) -> bool {

@@ -1,9 +1,10 @@
 //! Finds how far all queues and groups have finished a topic. Whatever is unknown is an error.
 
 use crate::backup::create::sees_all;
-use crate::queue_losses::{Queues, dead_jobs, has_letters_in, waiting_letters};
+use crate::queue_losses::{Queues, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
 use dlog_client::queue::{QueueDescription, QueuePartition};
+use dlog_client::v1::JobState;
 use dlog_client::{Admin, Client, Error};
 use dlog_core::text::{command, escape, flag};
 use dlog_format::units;
@@ -107,14 +108,15 @@ fn delayed_start(queue: &str, partition: &QueuePartition) -> Option<String> {
 }
 
 async fn of_queue(admin: &Admin, queue: &str, topic: &str) -> Result<Starts, Error> {
+    // Without its record, a retry would send a job's letter, which all readers of the topic get.
+    let dead = async || dlog_jobs::Known::find(admin, queue, JobState::Dead, u64::MAX).await;
     // A job that is retried or dies while the starts are read is in one of the two lists.
-    let before = dead_jobs(admin, queue).await?;
+    let before = dead().await?;
     let partitions =
         admin.describe_queue(queue).await?.partitions.into_iter().filter(|it| it.topic == topic);
     let mut starts = Starts::from_iter(partitions.map(|it| (it.partition, it.start.0)));
-    for dead in
-        before.into_iter().chain(dead_jobs(admin, queue).await?).filter(|dead| dead.topic == topic)
-    {
+    let after = dead().await?;
+    for dead in before.ranges().chain(after.ranges()).filter(|dead| dead.topic == topic) {
         starts.entry(dead.partition).and_modify(|start| *start = dead.first.min(*start));
     }
     Ok(starts)

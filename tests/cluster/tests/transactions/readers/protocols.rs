@@ -69,6 +69,9 @@ pub fn page(cluster: &Cluster, query: &str) -> Vec<u64> {
 
 pub fn http(cluster: &Cluster) {
     assert_eq!(page(cluster, ""), STABLE);
+    let export = get(cluster, "?summary", "Accept: application/x-ndjson\r\n");
+    assert!(String::from_utf8_lossy(&export.body).contains(r#""held_back":[0]"#));
+    assert!(export.header("dlog-warning").is_some_and(|it| it.contains("open transaction")));
     assert_eq!(page(cluster, "?newest=5"), [15, 14, 11, 10, 3]);
     assert_eq!(page(cluster, "?from=-3"), STABLE[5..]);
     assert_eq!(page(cluster, "?contains=1"), [1, 10, 11, 14, 15]);

@@ -93,6 +93,28 @@ impl BatchReader {
         Ok(BatchReader { path: path.to_owned(), file, passed, end, has_met_fillers: false })
     }
 
+    /// Reads the valid part of a file.
+    ///
+    /// # Errors
+    /// As [`BatchReader::open`].
+    pub fn whole(path: &Path, has: Extent) -> anyhow::Result<BatchReader> {
+        BatchReader::open(path, Extent::empty(has.partition), has.bytes)
+    }
+
+    /// Whether a batch was part of a transaction. It passes those before the first such batch.
+    ///
+    /// # Errors
+    /// As [`BatchReader::next`].
+    pub fn has_transactions(&mut self) -> anyhow::Result<bool> {
+        while let Some(header) = self.peek()? {
+            if header.is_transactional() {
+                return Ok(true);
+            }
+            self.pass(&header)?;
+        }
+        Ok(false)
+    }
+
     /// The part that was read or skipped so far.
     pub fn passed(&self) -> Extent {
         self.passed
@@ -145,7 +167,7 @@ impl BatchReader {
     /// An I/O error. Damage is left to whoever reads the records.
     pub fn recount(path: &Path, has: Extent) -> anyhow::Result<Extent> {
         let count = || {
-            let mut headers = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
+            let mut headers = BatchReader::whole(path, has)?;
             headers.skip_to(u64::MAX)?;
             let is_whole = headers.passed.next_offset == has.next_offset;
             anyhow::Ok(if headers.has_met_fillers && is_whole { headers.passed } else { has })
@@ -238,7 +260,7 @@ impl BatchWriter {
         let end = file.metadata().with_context(cannot)?.len();
         if end < known.bytes {
             // Reading the file finds the damaged place.
-            let mut all = BatchReader::open(path, Extent::empty(known.partition), known.bytes)?;
+            let mut all = BatchReader::whole(path, known)?;
             while all.next()?.is_some() {}
         }
         let mut batches = BatchReader::open(path, known, end)?;

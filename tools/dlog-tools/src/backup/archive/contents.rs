@@ -20,6 +20,9 @@ pub struct Contents {
     /// none of them had.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unsaved_offset_logs: BTreeMap<String, BTreeSet<u32>>,
+    /// Whether the staged files count. See `staging.rs`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_switching: bool,
 }
 
 impl Archive {
@@ -126,7 +129,13 @@ impl Archive {
         Ok(removed)
     }
 
-    /// Lists what a backup has saved. The topics in `deleted` are expected no longer.
+    /// Whether an earlier backup has finished a topic.
+    pub fn has_topics(&self) -> bool {
+        self.contents().as_ref().is_some_and(|contents| !contents.topics.is_empty())
+    }
+
+    /// Lists what a backup has saved, and lets its staged files count. The topics in `deleted` are
+    /// expected no longer.
     ///
     /// # Errors
     /// If it can't be written.
@@ -136,7 +145,11 @@ impl Archive {
         contents
             .unfinished
             .retain(|name| !contents.topics.contains_key(name) && !deleted.contains(name));
-        self.write_contents(contents)
+        contents.is_switching = true;
+        self.write_contents(contents)?;
+        self.settle_staged()?;
+        saved.iter().for_each(|topic| self.remove_old_tails(topic));
+        Ok(())
     }
 
     /// Notes the coordinators that a survivor lacks (`None` for the leaders), once the committed
@@ -160,7 +173,7 @@ impl Archive {
         }
     }
 
-    fn write_contents(&self, mut contents: Contents) -> anyhow::Result<()> {
+    pub(super) fn write_contents(&self, mut contents: Contents) -> anyhow::Result<()> {
         contents.users |= self.dir.join(users::FILE).exists();
         *self.contents() = Some(contents.clone());
         write_json(

@@ -2,11 +2,12 @@
 
 use super::jobs::{self, JobsFile};
 use super::letters::LettersFile;
+use super::staging::staged;
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use crate::backup::concurrent;
 use crate::queue_losses::dead_jobs;
 use anyhow::Context;
-use dlog_client::{Admin, Client, Error, ErrorCode, v1};
+use dlog_client::{Admin, Client, Cut, Error, ErrorCode, v1};
 use dlog_core::text::escape;
 use dlog_format::out;
 use dlog_format::records::seeking::finished_from;
@@ -75,14 +76,55 @@ impl CommittedOffset {
 /// The committed offsets of a cluster's groups. Read them before records are copied, so that no
 /// group is ahead of the copy. The cluster doesn't say the topics' ids.
 pub async fn of_cluster(client: &Client) -> anyhow::Result<Vec<GroupFile>> {
-    let admin = client.admin();
-    let listed = match admin.list_groups().await {
+    read_listed(client, |_| true).await
+}
+
+/// As [`of_cluster`], but only the queues.
+pub async fn queues_of(
+    client: &Client,
+    is_wanted: impl Fn(&str) -> bool,
+) -> anyhow::Result<Vec<GroupFile>> {
+    let is_queue =
+        |it: &v1::GroupSummary| it.kind == dlog_core::queue::KIND && is_wanted(&it.group);
+    let mut all = read_listed(client, is_queue).await?;
+    all.retain(|group| group.queue.is_some());
+    Ok(all)
+}
+
+async fn read_listed(
+    client: &Client,
+    is_wanted: impl Fn(&v1::GroupSummary) -> bool,
+) -> anyhow::Result<Vec<GroupFile>> {
+    let listed = match client.admin().list_groups().await {
         // An older version without consumer groups.
         Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
         listed => listed.context("can't list the consumer groups")?,
     };
-    let jobs = Vec::from_iter(listed.into_iter().map(|group| of_group(client.admin(), group)));
+    let wanted = listed.into_iter().filter(is_wanted);
+    let jobs = Vec::from_iter(wanted.map(|group| of_group(client.admin(), group)));
     Ok(concurrent::topics(jobs).await?.into_iter().flatten().collect())
+}
+
+/// The committed offsets in a cut of these topics.
+pub fn of_cut(cut: &Cut, topics: &[&str]) -> Vec<GroupFile> {
+    let taken = topics.iter().filter_map(|name| cut.topic(name).ok());
+    let names = BTreeMap::from_iter(taken.map(|topic| (topic.id, &topic.name)));
+    let position = |at: &v1::CutPosition| {
+        Some(CommittedOffset {
+            topic: (*names.get(&at.topic_id)?).clone(),
+            partition: at.partition,
+            offset: at.offset,
+            metadata: at.metadata.clone(),
+            committed_ms: Some(at.committed_ms),
+            ..CommittedOffset::default()
+        })
+    };
+    let file = |group: &v1::GroupCut| GroupFile {
+        group: group.group.clone(),
+        positions: group.positions.iter().filter_map(position).collect(),
+        queue: None,
+    };
+    cut.groups().iter().map(file).collect()
 }
 
 /// `None` if the group was deleted meanwhile.
@@ -190,7 +232,7 @@ impl Archive {
     /// # Errors
     /// [`BadFile`], also if it is missing, since every backup writes it; that it can't be read.
     pub fn groups(&self) -> anyhow::Result<Vec<GroupFile>> {
-        let path = self.dir.join(FILE);
+        let path = self.current(self.dir.join(FILE));
         Ok(read_json(&path)?.ok_or_else(|| BadFile::new(&path, "the file is missing"))?)
     }
 
@@ -219,19 +261,20 @@ impl Archive {
         if groups == known { Ok(()) } else { write_json(&self.dir.join(FILE), &groups) }
     }
 
-    /// Saves and syncs the groups' committed offsets in these topics. Committed offsets in other
-    /// topics stay, and so do those of other groups unless `groups` are all that the cluster has.
+    /// Stages the groups' committed offsets in these topics. Committed offsets in other topics
+    /// stay, and so do those of other groups unless `groups` are all that the cluster has.
     ///
     /// # Errors
     /// If it can't be read or written.
-    pub fn write_groups(
+    pub fn stage_groups(
         &self,
         groups: &[GroupFile],
         are_all: bool,
         topics: &[&TopicFile],
     ) -> anyhow::Result<()> {
         let ids = topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
-        write_json(&self.dir.join(FILE), &merged(self.groups_so_far()?, groups, are_all, &ids))
+        let all = merged(self.groups_so_far()?, groups, are_all, &ids);
+        write_json(&staged(&self.dir.join(FILE)), &all)
     }
 }
 

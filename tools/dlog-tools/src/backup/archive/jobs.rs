@@ -5,6 +5,7 @@ use dlog_client::{Admin, Error, ErrorCode};
 use dlog_protocol::message;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// By topic and partition.
 pub type JobFiles = BTreeMap<(String, u32), JobsFile>;
@@ -161,6 +162,34 @@ impl JobsFile {
             self.ranges.push(range);
         }
         self.ranges.extend(finished(first, self.next));
+    }
+
+    /// The finished jobs that stay so, even if a worker has touched them since an earlier restore.
+    /// Those with letters may have been retried there. Call [`JobsFile::name_finished`] first.
+    pub fn final_messages(
+        &self,
+        place: &JobRange,
+        mut lettered: Vec<Range<u64>>,
+    ) -> Vec<SavedJobs> {
+        lettered.sort_unstable_by_key(|jobs| jobs.start);
+        let mut parts = Vec::new();
+        for range in self.ranges.iter().filter(|range| range.state == State::Finished) {
+            let mut first = range.first;
+            let later = &lettered[lettered.partition_point(|jobs| jobs.end <= first)..];
+            for jobs in later.iter().take_while(|jobs| jobs.start < range.end) {
+                parts.push(first..jobs.start);
+                first = first.max(jobs.end);
+            }
+            parts.push(first..range.end);
+        }
+        let message = |Range { start: first, end }| {
+            message!(SavedJobs {
+                jobs: Some(JobRange { first, end, deliveries: Some(0), ..place.clone() }),
+                state: SavedState::Finished.into(),
+                is_final: true,
+            })
+        };
+        parts.into_iter().filter(|part| !part.is_empty()).map(message).collect()
     }
 
     /// What a restore sends for it. `place` names the partition.

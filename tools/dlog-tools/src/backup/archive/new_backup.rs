@@ -25,7 +25,8 @@ impl NewBackup {
         }
         let archive = Archive::for_backup(dir, cluster_id)?;
         archive.begin(topics, |_| false)?;
-        archive.write_groups(&[], true, &[])?;
+        archive.stage_groups(&[], true, &[])?;
+        archive.finish(&[], &[])?;
         Ok(NewBackup(archive))
     }
 

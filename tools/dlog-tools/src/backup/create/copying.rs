@@ -3,8 +3,10 @@
 use super::damage::{self, Damage};
 use super::gaps::{self, Progress};
 use super::origin::Origin;
+use super::tail::{Saved, TailBackup};
 use crate::backup::archive::batches::{BatchWriter, Extent};
 use crate::backup::archive::gaps::Gap;
+use crate::backup::archive::tails::Tail;
 use crate::backup::meter::Meter;
 use crate::backup::missing::{Missing, Why};
 use crate::backup::replicas::Replicas;
@@ -32,6 +34,7 @@ pub struct PartitionBackup {
     pub read_to: Option<u64>,
     /// What the file is known to lack.
     pub gaps: Vec<Gap>,
+    pub tail: TailBackup,
     pub meter: Arc<Meter>,
     /// Takes the gaps that the copy is about to leave, and answers once they are stored.
     pub skips: mpsc::Sender<(Gap, oneshot::Sender<()>)>,
@@ -42,7 +45,9 @@ pub struct PartitionBackup {
 /// The result for one partition.
 pub struct PartitionResult {
     pub has: Extent,
-    pub new: u64,
+    pub tail: Option<Tail>,
+    /// Whether its files end exactly at the cut.
+    pub is_at_cut: bool,
     /// Offsets that were trimmed or expired before a backup could save them.
     pub missed: u64,
     /// Whether compaction or transactions may have left some of them without a record.
@@ -95,10 +100,19 @@ impl PartitionBackup {
         }
         let end = end.unwrap_or(self.origin.end());
         let progress = Progress { before, reached: file.has.next_offset.max(end) };
+        let reached = progress.reached.max(self.position);
+        let saved = self.tail.save(&self.origin, reached).await?;
+        let (tail, is_at_cut) = match saved {
+            Saved::Done(tail) => {
+                (tail, self.origin.cut.as_ref().is_some_and(|cut| reached == cut.stable_end()))
+            }
+            Saved::Overtaken => (None, false),
+        };
         let marks = &self.origin.marks;
         Ok(PartitionResult {
             has: file.has,
-            new: file.has.records - self.known.records,
+            tail,
+            is_at_cut,
             missed,
             may_have_gaps: marks.has_transactions || marks.compacted_to > self.known.next_offset,
             is_held_back: self.origin.is_held_back,
@@ -203,8 +217,9 @@ impl PartitionBackup {
     async fn copy_all(&mut self, file: &mut BatchWriter, missed: &mut u64) -> anyhow::Result<()> {
         let mut tried = None;
         loop {
-            let before = file.has;
             let log_start = self.origin.marks.log_start;
+            *missed += self.keep_deleted_tail(file, log_start)?;
+            let before = file.has;
             let until = self.origin.end();
             let copied = self.copy(file, self.origin.start(), until).await;
             let lost_below = self.origin.marks.lost_below();
@@ -232,6 +247,15 @@ impl PartitionBackup {
                 copied => return copied,
             }
         }
+    }
+
+    /// Moves the records of the last tail that the cluster has deleted since into the file. Returns
+    /// the offsets between them, whose transactions may have committed.
+    fn keep_deleted_tail(&self, file: &mut BatchWriter, log_start: u64) -> anyhow::Result<u64> {
+        let before = file.has;
+        let from = before.next_offset.max(self.read_to.unwrap_or(0));
+        self.tail.keep_old(file, from, log_start)?;
+        Ok(file.has.next_offset.saturating_sub(from) - (file.has.records - before.records))
     }
 
     /// Saves the records that the file lacks, from the log start on.

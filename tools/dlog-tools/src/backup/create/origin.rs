@@ -1,4 +1,4 @@
-//! [`Origin`]: where one partition is read, and what it had when its topic's turn came.
+//! [`Origin`]: where one partition is read, and how far.
 
 use super::missing::Held;
 use super::survivor::Survivor;
@@ -8,7 +8,7 @@ use crate::backup::missing::Missing;
 use crate::backup::replicas::Replicas;
 use dlog_client::BatchStream;
 use dlog_client::HeldBack;
-use dlog_client::v1::{LocalPartition, OpenTransaction, PartitionOffsets};
+use dlog_client::v1::{LocalPartition, OpenTransaction, PartitionCut, PartitionOffsets};
 use dlog_core::batch::BatchHeader;
 use std::sync::Arc;
 
@@ -20,6 +20,8 @@ pub struct Origin {
     pub is_held_back: bool,
     /// The partition at a survivor; `None` if it is read from its leader.
     pub held: Option<Held>,
+    /// Its part of the run's cut, whose last stable offset is in `marks`.
+    pub cut: Option<PartitionCut>,
 }
 
 impl Origin {
@@ -31,6 +33,7 @@ impl Origin {
                 replicas,
                 is_held_back: false,
                 held: None,
+                cut: None,
             })
         };
         let mut all = concurrent::run(Vec::from_iter(partitions.into_iter().map(ask))).await?;
@@ -72,7 +75,12 @@ impl Origin {
             ..PartitionOffsets::default()
         });
         let held = Some(Held { survivor: Arc::clone(survivor), local, with_unconfirmed: false });
-        Origin { replicas, marks: marks.unwrap_or_default(), is_held_back: false, held }
+        Origin { replicas, marks: marks.unwrap_or_default(), is_held_back: false, held, cut: None }
+    }
+
+    pub fn at_cut(replicas: Replicas, cut: &PartitionCut) -> Origin {
+        let marks = cut.offsets.clone().unwrap_or_default();
+        Origin { replicas, marks, is_held_back: false, held: None, cut: Some(cut.clone()) }
     }
 
     /// `TOPIC/N`.

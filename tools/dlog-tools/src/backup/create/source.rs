@@ -9,13 +9,14 @@ use crate::backup::missing::{Missing, Why};
 use crate::backup::replicas::Replicas;
 use crate::backup::topics::{self, TopicShape};
 use anyhow::{Context, ensure};
-use dlog_client::Client;
 use dlog_client::v1::{
-    DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest,
+    DescribeAccessResponse, ListPartitionsRequest, LocalPartition, MetadataRequest, PartitionCut,
     TopicDescription,
 };
+use dlog_client::{Client, Cut, ErrorCode};
 use dlog_core::TopicName;
 use dlog_core::limits::COORDINATORS;
+use dlog_format::{out, schemas};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,19 @@ pub struct SourceTopic {
     pub description: Option<TopicDescription>,
     /// Its partitions at a survivor.
     pub local: Vec<LocalPartition>,
+    /// Its partitions in the run's cut, or why it isn't in that.
+    pub cut: Option<Result<Vec<PartitionCut>, dlog_client::Error>>,
+}
+
+impl SourceTopic {
+    /// Lets it end at a cut, without the partitions that were added since.
+    pub fn end_at(&mut self, cut: &Cut) {
+        let partitions = cut.topic(&self.name).map(|topic| topic.partitions.clone());
+        if let Ok(partitions) = &partitions {
+            self.shape.partitions = partitions.len() as u32;
+        }
+        self.cut = Some(partitions);
+    }
 }
 
 /// The committed offsets to save.
@@ -81,34 +95,51 @@ impl Source {
         }
     }
 
-    /// The committed offsets to save, and those that may be missing.
-    pub async fn groups(
+    /// The committed offsets to save, and the cut of the chosen topics that they belong to, if the
+    /// source can take one.
+    pub async fn moment(
         &self,
         archive: &Archive,
         topics: &BTreeMap<String, TopicShape>,
-    ) -> anyhow::Result<SourceGroups> {
-        match &self.survivor {
-            Some(survivor) => survivor.groups(archive.groups_so_far()?, topics).await,
-            None => match groups::of_cluster(&self.client).await {
-                // The records matter more than the groups.
-                Err(error) if super::lacks_leader(&error) => {
-                    let detail = format!(
-                        "their committed offsets stay as earlier backups have saved them: {error:#}"
-                    );
-                    let missing = Some(Missing {
-                        subject: "groups".to_owned(),
-                        why: Why::Unreadable,
-                        detail,
-                    });
-                    Ok(SourceGroups {
-                        all: archive.groups_so_far()?,
-                        lacking: Some((0..COORDINATORS).collect()),
-                        missing,
-                    })
-                }
-                all => Ok(SourceGroups { all: all?, lacking: None, missing: None }),
-            },
+        chosen: &[String],
+    ) -> anyhow::Result<(SourceGroups, Option<Cut>)> {
+        if let Some(survivor) = &self.survivor {
+            return Ok((survivor.groups(archive.groups_so_far()?, topics).await?, None));
         }
+        match self.at_leaders(&Vec::from_iter(chosen.iter().map(String::as_str))).await {
+            // The records matter more than the groups.
+            Err(error) if super::lacks_leader(&error) => {
+                let detail = format!(
+                    "their committed offsets stay as earlier backups have saved them: {error:#}"
+                );
+                let subject = "groups".to_owned();
+                let missing = Some(Missing { subject, why: Why::Unreadable, detail });
+                let lacking = Some((0..COORDINATORS).collect());
+                Ok((SourceGroups { all: archive.groups_so_far()?, lacking, missing }, None))
+            }
+            read => {
+                read.map(|(all, cut)| (SourceGroups { all, lacking: None, missing: None }, cut))
+            }
+        }
+    }
+
+    async fn at_leaders(&self, topics: &[&str]) -> anyhow::Result<(Vec<GroupFile>, Option<Cut>)> {
+        // The jobs come before the ends, so that no queue is ahead of the records.
+        let mut all = groups::queues_of(&self.client, |_| true).await?;
+        let cut = match self.client.admin().cut_with_groups(topics).await {
+            Ok(cut) => cut,
+            Err(error) => {
+                // Forbidden topics are reported one by one.
+                if !matches!(error.code(), ErrorCode::Unsupported | ErrorCode::PermissionDenied) {
+                    out::note(format!("warning: each topic is saved at its own moment: {error}"));
+                }
+                return Ok((groups::of_cluster(&self.client).await?, None));
+            }
+        };
+        let queues = BTreeSet::from_iter(all.iter().map(|queue| queue.group.clone()));
+        let others = groups::of_cut(&cut, topics).into_iter();
+        all.extend(others.filter(|group| !queues.contains(&group.group)));
+        Ok((all, Some(cut)))
     }
 
     /// The users, with their grants and quotas.
@@ -154,7 +185,15 @@ impl Source {
             let bytes = summary.map_or(0, |it| it.bytes);
             (
                 name.clone(),
-                SourceTopic { name, shape, replicas, bytes, description, local: Vec::new() },
+                SourceTopic {
+                    name,
+                    shape,
+                    replicas,
+                    bytes,
+                    description,
+                    local: Vec::new(),
+                    cut: None,
+                },
             )
         };
         Ok(shapes.into_iter().map(topic).collect())
@@ -208,6 +247,14 @@ impl Source {
             partition,
             timeout,
         };
+        if let Some(cut) = topic.cut.clone().transpose()? {
+            // A record of the cut may have a schema that was registered while the cut was taken.
+            if topic.name != schemas::TOPIC || cut.iter().any(PartitionCut::has_transactions) {
+                ensure!(cut.len() == count as usize, "it has fewer partitions than its backup");
+                let at_cut = |(partition, cut)| Origin::at_cut(replicas(partition), cut);
+                return Ok((0..).zip(&cut).map(at_cut).collect());
+            }
+        }
         let Some(survivor) = &self.survivor else {
             return Origin::at_leaders((0..count).map(replicas).collect()).await;
         };

@@ -308,6 +308,7 @@ fn source_topic(topic: LocalTopic) -> SourceTopic {
         name: name.clone(),
         shape: TopicShape { id: TopicId(id), partitions: partitions.len() as u32 },
         replicas: Some(replicas),
+        cut: None,
         bytes: partitions
             .iter()
             .filter_map(|partition| Some(partition.replica.as_ref()?.bytes))

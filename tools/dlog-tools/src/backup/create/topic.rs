@@ -3,6 +3,7 @@
 use super::copying::{PartitionBackup, PartitionResult};
 use super::origin::Origin;
 use super::source::{Source, SourceTopic};
+use super::tail::TailBackup;
 use super::{gaps, transactions, unconfirmed};
 use crate::backup::archive::batches::Extent;
 use crate::backup::archive::{Archive, TopicFile};
@@ -35,6 +36,16 @@ pub struct TopicBackup<'a> {
     pub source: &'a Source,
     pub archive: &'a Archive,
     pub meter: &'a Arc<Meter>,
+    pub run: Run,
+}
+
+/// One pass over the topics.
+#[derive(Clone, Copy)]
+pub struct Run {
+    /// When it began, in microseconds since the Unix epoch.
+    pub number: u64,
+    /// Whether the backup has no earlier moment to keep, so that each topic counts at once.
+    pub is_first: bool,
 }
 
 /// The result for one topic.
@@ -42,6 +53,8 @@ pub struct TopicResult {
     pub topic: TopicFile,
     /// Records that weren't in the directory before.
     pub new: u64,
+    /// Whether retention or compaction has made it go past the cut.
+    pub is_overtaken: bool,
     /// The partitions that an open transaction has cut short, as `TOPIC/N`.
     pub held_back: Vec<String>,
     /// What a survivor couldn't give.
@@ -75,6 +88,7 @@ impl TopicBackup<'_> {
         if known.as_ref() != Some(&begun) {
             self.archive.write_topic(&begun)?;
         }
+        let has_cut = origins.iter().any(|origin| origin.cut.is_some());
         let mut jobs = Vec::with_capacity(origins.len());
         let (skips, mut skipped) = mpsc::channel(1);
         for ((origin, known), tombstones_below) in
@@ -88,6 +102,7 @@ impl TopicBackup<'_> {
                 topic.gaps.iter().filter(|gap| gap.partition == known.partition).cloned(),
             );
             let known = *known;
+            let tail = self.tail_backup(&topic, known.partition);
             let skips = skips.clone();
             let position = 0;
             jobs.push(
@@ -98,6 +113,7 @@ impl TopicBackup<'_> {
                     tombstones_below,
                     read_to,
                     gaps,
+                    tail,
                     meter,
                     skips,
                     position,
@@ -116,30 +132,58 @@ impl TopicBackup<'_> {
         };
         let (copied, ()) = tokio::try_join!(concurrent::partitions(jobs), store_gaps)?;
         let held_back = report_unsaved(&topic.name, &copied);
+        let is_overtaken = has_cut && !copied.iter().all(|one| one.is_at_cut);
+        topic.cut = (found.cut.is_some() && !is_overtaken).then_some(self.run.number);
+        self.finish(&mut topic, known.as_ref(), &copied)?;
+        let had = if self.run.is_first { 0 } else { known.as_ref().map_or(0, TopicFile::records) };
+        let new = topic.records().saturating_sub(had);
+        Ok(TopicResult {
+            topic,
+            new,
+            is_overtaken,
+            held_back,
+            missing: copied.into_iter().flat_map(|one| one.missing).collect(),
+        })
+    }
+
+    fn tail_backup(&self, topic: &TopicFile, partition: u32) -> TailBackup {
+        let path = |run| self.archive.tail_path(&topic.name, partition, run);
+        let old = topic.tails.get(&partition).map(|tail| (path(tail.run), tail.has));
+        TailBackup { run: self.run.number, path: path(self.run.number), old }
+    }
+
+    /// Writes the description of a topic whose files are synced.
+    fn finish(
+        &self,
+        topic: &mut TopicFile,
+        known: Option<&TopicFile>,
+        copied: &[PartitionResult],
+    ) -> anyhow::Result<()> {
         topic.read_to =
             copied.iter().filter_map(|one| Some((one.has.partition, one.read_to?))).collect();
         topic.tombstones_below = copied.iter().map(|one| one.tombstones_below).collect();
         // A survivor may know an older log start than the backup does.
-        let noted = |one: &PartitionResult| {
-            known.as_ref()?.log_starts.get(one.has.partition as usize).copied()
-        };
+        let noted =
+            |one: &PartitionResult| known?.log_starts.get(one.has.partition as usize).copied();
         topic.log_starts =
             copied.iter().map(|one| one.log_start.max(noted(one).unwrap_or(0))).collect();
         topic.partitions = copied.iter().map(|one| one.has).collect();
         topic.gaps = copied.iter().flat_map(|one| one.gaps.iter().cloned()).collect();
+        topic.tails =
+            copied.iter().filter_map(|one| Some((one.has.partition, one.tail?))).collect();
+        for (partition, tail) in topic.tails.clone() {
+            topic.note_passed(partition, topic.stable_end(partition)..tail.has.next_offset);
+        }
         match self.source.node() {
             Some(node) => topic.survivors.extend([node.to_owned()]),
             None => topic.survivors.clear(),
         }
         topic.backed_up_at = Some(Timestamp::now().to_string());
-        self.archive.write_topic(&topic)?;
-        let new = copied.iter().map(|one| one.new).sum();
-        Ok(TopicResult {
-            topic,
-            new,
-            held_back,
-            missing: copied.into_iter().flat_map(|one| one.missing).collect(),
-        })
+        if self.run.is_first {
+            self.archive.write_topic(topic)
+        } else {
+            self.archive.stage_topic(topic)
+        }
     }
 
     /// The topic's present settings and partitions, with the saved part of each partition.

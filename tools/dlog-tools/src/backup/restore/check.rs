@@ -23,6 +23,7 @@ pub fn check(args: &RestoreArgs) -> anyhow::Result<Exit> {
             "cluster_id": archive.cluster_id,
             "may_be_missing": survey.may_be_missing,
             "survivors": survey.survivors,
+            "without_common_cut": survey.without_common_cut,
         }))
     } else {
         let rows = Vec::from_iter(survey.topics.iter().map(row));
@@ -34,7 +35,9 @@ pub fn check(args: &RestoreArgs) -> anyhow::Result<Exit> {
     ensure!(survey.problems() == 0, "damaged files in the backup: {}", survey.problems());
     printed?;
     let records: u64 = survey.topics.iter().map(TopicFile::records).sum();
-    let is_complete = survey.may_be_missing.is_empty() && survey.survivors.is_empty();
+    let is_complete = survey.may_be_missing.is_empty()
+        && survey.survivors.is_empty()
+        && survey.without_common_cut.is_empty();
     let state = if is_complete { "intact" } else { "intact, but may be incomplete" };
     out::note(format!(
         "the backup is {state}: {records} records of {}",

@@ -1,7 +1,6 @@
 //! Finds out whether a partition in the cluster was made by a restore of this backup.
 
-use super::filling;
-use crate::backup::archive::batches::{BatchReader, Extent};
+use crate::backup::archive::tails::Files;
 use crate::backup::replicas::Replicas;
 use anyhow::Context;
 use bytes::Bytes;
@@ -9,97 +8,122 @@ use dlog_client::v1::PartitionOffsets;
 use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, decode_records};
 use dlog_core::{Offset, Record};
 use std::ops::Range;
-use std::path::Path;
+use tokio::task::block_in_place;
+
+/// What a restore gives a partition.
+#[derive(Clone, Debug)]
+pub struct SavedPartition {
+    pub files: Files,
+    /// Its log start and its end afterwards.
+    pub offsets: Range<u64>,
+}
 
 /// How a partition in the cluster compares with its backup.
 pub enum Comparison {
-    /// The partition has none of the offsets that a restore writes.
+    /// The partition has no record at the offsets that a restore writes.
     NoRecords,
-    Same,
+    /// With the offset of its first record.
+    Same(u64),
     /// Why no restore of this backup can have made it.
-    Differs(String),
+    Differs(Difference),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Difference {
+    #[error("no longer has any of the backup's records, so they can't be compared")]
+    Gone,
+    #[error("was restored by version 0.9 or earlier, which gave its records other offsets")]
+    Renumbered,
+    #[error("has a record at offset {0}, where the backup has none")]
+    Extra(u64),
+    #[error("has a different record at offset {0}")]
+    Record(u64),
+    #[error("was written to by another producer before the restore was complete")]
+    OtherProducer,
+    #[error("was restored past a transaction that was open then, and has committed since")]
+    PassedTransaction,
 }
 
 /// A batch in the cluster, and the offset of one of its records.
 type Place = (u64, BatchHeader, Bytes);
 
-/// Compares the first and the last of the backup's records that the partition still has. `kept_end`
-/// is where a restore ends that keeps the offsets.
+/// Whether a restore may have written a batch. It has no producer, or that of an earlier version's.
+pub fn may_be_restored(header: &BatchHeader) -> bool {
+    header.producer().is_none_or(|producer| producer.is_restore())
+}
+
+/// Compares the first and the last of the backup's records that the partition still has.
 pub async fn compare(
     replicas: &Replicas,
-    path: &Path,
-    (has, kept_end): (Extent, Option<u64>),
+    SavedPartition { files, offsets }: &SavedPartition,
     marks: &PartitionOffsets,
 ) -> anyhow::Result<Comparison> {
-    let (first, end) = kept_end.map_or((0, has.records), |end| (has.first_offset, end));
-    let common = end.min(marks.high_watermark);
-    let lacks = marks.high_watermark < end;
+    let common = offsets.end.min(marks.high_watermark);
+    let lacks = marks.high_watermark < offsets.end;
     let Some(places) = first_and_last(replicas, marks.log_start..common).await? else {
-        let gone = "no longer has any of the backup's records, so they can't be compared";
-        return Ok(if lacks && has.records > 0 && common > first {
-            Comparison::Differs(gone.to_owned())
+        let has_passed = |first: u64| lacks && common > first.max(offsets.start);
+        return Ok(if files.first_offset().is_some_and(has_passed) {
+            Comparison::Differs(Difference::Gone)
         } else {
             Comparison::NoRecords
         });
     };
-    let by_others = lacks
-        && if kept_end.is_some() {
-            places[1].1.producer().is_some()
-        } else {
-            filling::after(&places[1].1).is_none()
-        };
-    for (number, header, bytes) in places {
-        let skipped = number.saturating_sub(header.base_offset.0);
-        let Some((before, in_backup)) = saved_batch(path, has, number, kept_end.is_some())? else {
-            return Ok(Comparison::Differs(format!(
-                "has a record at offset {number}, where the backup has none"
-            )));
-        };
-        // A restore sends a batch with malformed records unchanged.
-        let is_same_batch = skipped == number - before
-            && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..];
-        let is_same = match record(&in_backup, number - before) {
-            Ok(ours) => record(&bytes, skipped).is_ok_and(|theirs| theirs == ours),
-            Err(_) => is_same_batch,
-        };
-        if !is_same {
-            return Ok(Comparison::Differs(format!("has a different record at offset {number}")));
+    if places[0].1.producer().is_some_and(|producer| producer.is_restore()) {
+        // Such a restore has numbered the records from 0.
+        let count = marks.high_watermark.min(files.records());
+        if block_in_place(|| files.records_before(count))? != count {
+            return Ok(Comparison::Differs(Difference::Renumbered));
         }
     }
-    Ok(if by_others {
-        Comparison::Differs(
-            "was written to by another producer before the restore was complete".into(),
-        )
+    for (offset, header, bytes) in &places {
+        let Some((first, in_backup)) = block_in_place(|| files.batch_at(*offset))? else {
+            return Ok(Comparison::Differs(Difference::Extra(*offset)));
+        };
+        let skipped = offset.saturating_sub(header.base_offset.0);
+        let is_same = match record(&in_backup, offset - first) {
+            Ok(ours) => record(bytes, skipped).is_ok_and(|theirs| theirs == ours),
+            // A restore sends a batch with malformed records unchanged.
+            Err(_) => {
+                skipped == offset - first
+                    && bytes[BATCH_HEADER_BYTES..] == in_backup[BATCH_HEADER_BYTES..]
+            }
+        };
+        if !is_same {
+            return Ok(Comparison::Differs(Difference::Record(*offset)));
+        }
+    }
+    Ok(if lacks && !may_be_restored(&places[1].1) {
+        Comparison::Differs(Difference::OtherProducer)
     } else {
-        Comparison::Same
+        Comparison::Same(places[0].0)
     })
 }
 
-/// The batch that has the record for this offset in the cluster, and the offset of its first record
-/// there.
-fn saved_batch(
-    path: &Path,
-    has: Extent,
-    offset: u64,
-    keeps_offsets: bool,
-) -> anyhow::Result<Option<(u64, Bytes)>> {
-    if has.records == 0 {
-        return Ok(None);
+/// Whether a partition lacks records of the backup in offsets that a tail has covered. A restore
+/// can only append, so it could never add them.
+pub async fn has_passed_transaction(
+    replicas: &Replicas,
+    files: &Files,
+    passed: &Range<u64>,
+    marks: &PartitionOffsets,
+) -> anyhow::Result<bool> {
+    let end = marks.high_watermark;
+    if end <= passed.start || end > passed.end {
+        return Ok(false);
     }
-    let mut saved = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
-    if keeps_offsets {
-        saved.records_before(offset)?;
-        return Ok(saved
-            .next()?
-            .map(|(header, batch)| (header.base_offset.0, batch))
-            .filter(|(first, _)| *first <= offset));
+    // Compaction hides what the partition had.
+    if marks.compacted_to > passed.start && end == passed.end {
+        return Ok(true);
     }
-    saved.skip_to(offset)?;
-    let first = saved.passed().records;
-    Ok(Some((
-        first,
-        saved.next()?.with_context(|| format!("{} ends too early", path.display()))?.1,
-    )))
+    let from = passed.start.max(marks.log_start).max(marks.compacted_to).min(end);
+    let mut there = 0;
+    let mut reading = replicas.read(from, end);
+    while let Some(answer) = reading.next().await? {
+        for (header, _) in &answer.batches {
+            there += header.next_offset().0.min(end) - header.base_offset.0.max(from);
+        }
+    }
+    block_in_place(|| Ok(there < files.records_before(end)? - files.records_before(from)?))
 }
 
 /// The first and the last record that exist in a range of offsets.

@@ -1,9 +1,7 @@
 //! Tells a restored queue which of its letters wait. Without that it takes all for waiting, and
 //! would send them back to their topics.
 
-use super::jobs::restored_ranges;
 use super::plan::Plans;
-use crate::backup::archive::Archive;
 use crate::backup::archive::letters::{LettersFile, Offsets};
 use dlog_client::v1::{DeadJobsChange, JobRange, LetterChange};
 use dlog_client::{Admin, ErrorCode, Offset};
@@ -18,7 +16,6 @@ const START_OVER: &str =
 /// A queue that has remembered or settled letters keeps its own knowledge.
 pub async fn restore(
     admin: &Admin,
-    archive: &Archive,
     queue: &str,
     file: &LettersFile,
     plans: &Plans<'_>,
@@ -47,17 +44,27 @@ pub async fn restore(
         }
         _ => return Ok(()),
     }
+    add(admin, queue, file, plans, has_existed).await
+}
+
+/// Adds what a file says to what the queue knows of its letters.
+pub async fn add(
+    admin: &Admin,
+    queue: &str,
+    file: &LettersFile,
+    plans: &Plans<'_>,
+    has_existed: bool,
+) -> anyhow::Result<()> {
     // A part of a range may be missing in the backup, so each job is looked up alone.
     let single = |side: usize| {
         let ranges = file.remembered.iter().map(move |pair| &pair[side]);
         Vec::from_iter(ranges.flat_map(|it| (it.first..it.end).map(move |at| (it, [at, at + 1]))))
     };
-    let letters = restored(admin, archive, plans, single(0)).await?;
+    let letters = restored(admin, plans, single(0)).await?;
     let mut remembered = Vec::<[JobRange; 2]>::new();
     let mut without_letters = Vec::new();
     let mut without_records = Vec::<JobRange>::new();
-    for (letter, job) in letters.into_iter().zip(restored(admin, archive, plans, single(1)).await?)
-    {
+    for (letter, job) in letters.into_iter().zip(restored(admin, plans, single(1)).await?) {
         match (letter, job, remembered.last_mut()) {
             (Some(letter), Some(job), Some([letters, jobs]))
                 if follows(letters, &letter) && follows(jobs, &job) =>
@@ -84,15 +91,14 @@ pub async fn restore(
             ));
         }
     }
-    without_records.extend(
-        restored(admin, archive, plans, whole(&file.unremembered)).await?.into_iter().flatten(),
-    );
+    without_records
+        .extend(restored(admin, plans, whole(&file.unremembered)).await?.into_iter().flatten());
     let remembered = remembered.into_iter().map(|[letters, jobs]| pair(letters, Some(jobs)));
     let waiting = Vec::from_iter(
         without_records.into_iter().map(|letters| pair(letters, None)).chain(remembered),
     );
     admin.change_letters(queue, LetterChange::Restore, &waiting).await?;
-    let settled = restored(admin, archive, plans, whole(&file.settled)).await?;
+    let settled = restored(admin, plans, whole(&file.settled)).await?;
     let settled = Vec::from_iter(settled.into_iter().flatten().map(|letters| pair(letters, None)));
     Ok(admin.change_letters(queue, LetterChange::Sent, &settled).await.map(drop)?)
 }
@@ -101,10 +107,9 @@ fn whole(ranges: &[Offsets]) -> Vec<(&Offsets, [u64; 2])> {
     ranges.iter().map(|it| (it, [it.first, it.end])).collect()
 }
 
-/// Where each range of a saved partition is after the restore, if any of its records is.
+/// Each range in the restored topic, if its partition is restored.
 async fn restored(
     admin: &Admin,
-    archive: &Archive,
     plans: &Plans<'_>,
     saved: Vec<(&Offsets, [u64; 2])>,
 ) -> anyhow::Result<Vec<Option<JobRange>>> {
@@ -115,15 +120,14 @@ async fn restored(
     let mut all = vec![None; saved.len()];
     for ((topic, id, partition), indexes) in by_partition {
         let Some(plan) = plans.get(topic).filter(|plan| plan.topic.id == id) else { continue };
-        let Some(has) = plan.topic.partitions.get(partition as usize) else { continue };
-        // A tail has no end of its own.
-        let bounded =
-            |offset| if offset == Offset::MAX.0 { plan.topic.offsets(has).end } else { offset };
-        let ranges = Vec::from_iter(indexes.iter().map(|it| saved[*it].1.map(bounded)));
+        let Some(saved_end) = plan.topic.end(partition) else { continue };
+        // A tail has no end of its own. And later records will get the offsets beyond the end.
+        let bounded = |offset: u64| {
+            if plan.is_original && offset != Offset::MAX.0 { offset } else { offset.min(saved_end) }
+        };
         let topic_id = admin.topic_id(&plan.name).await?.0;
-        let ranges =
-            tokio::task::block_in_place(|| restored_ranges(archive, plan, partition, &ranges))?;
-        for (index, [first, end]) in indexes.into_iter().zip(ranges) {
+        for index in indexes {
+            let [first, end] = saved[index].1.map(bounded);
             all[index] = (first < end).then(|| JobRange {
                 topic_id,
                 partition,

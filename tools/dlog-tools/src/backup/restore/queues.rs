@@ -4,7 +4,6 @@
 use super::committed_offsets::Outcome;
 use super::jobs::Starts;
 use super::plan::{Plans, TopicPlan};
-use crate::backup::archive::Archive;
 use crate::backup::archive::groups::{GroupFile, QueueFile};
 use anyhow::{Context, bail};
 use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
@@ -219,21 +218,19 @@ impl<'a> QueuePlan<'a> {
     }
 
     /// Its topics must exist. Returns 1 if its jobs have changed.
-    pub async fn restore(&self, client: &Client, archive: &Archive) -> anyhow::Result<usize> {
-        self.try_restore(client, archive).await.with_context(|| cannot(self.group))
+    pub async fn restore(&self, client: &Client) -> anyhow::Result<usize> {
+        self.try_restore(client).await.with_context(|| cannot(self.group))
     }
 
-    async fn try_restore(&self, client: &Client, archive: &Archive) -> anyhow::Result<usize> {
+    async fn try_restore(&self, client: &Client) -> anyhow::Result<usize> {
         let admin = client.admin();
-        let mut starts = Starts::new(client, archive, self.group, &self.plans);
+        let mut starts = Starts::new(client, self.group, &self.plans);
         if self.existing.is_some() {
             starts.compare().await?;
         }
         // It gets topics with records last, so that no worker finds them without their jobs. Adding
         // a topic needs more rights than creating a queue with it.
-        let is_empty = |plan: &&TopicPlan| {
-            self.existing.is_none() && plan.missing_records() == plan.topic.records()
-        };
+        let is_empty = |plan: &&TopicPlan| self.existing.is_none() && plan.is_empty();
         let empty = self.topics().filter(is_empty).map(|plan| plan.name.clone()).collect();
         let settings = self.new_settings();
         if let Some(settings) = &settings {
@@ -263,17 +260,16 @@ impl<'a> QueuePlan<'a> {
             );
         }
         let has_existed = self.existing.is_some();
-        super::letters::restore(
-            &admin,
-            archive,
-            self.name(),
-            &self.saved.letters,
-            &self.plans,
-            has_existed,
-        )
-        .await?;
+        super::letters::restore(&admin, self.name(), &self.saved.letters, &self.plans, has_existed)
+            .await?;
         self.add_topics(&admin, settings).await?;
-        Ok(outcome.count(self.name()))
+        if outcome == Outcome::InUse {
+            out::note(format!(
+                "the committed offsets of group {} were not restored, because it has active members",
+                escape(self.name())
+            ));
+        }
+        Ok(usize::from(outcome == Outcome::Moved))
     }
 
     async fn warn_of_dead_letters(&self, admin: &Admin, settings: &Texts) {

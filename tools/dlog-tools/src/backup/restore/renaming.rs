@@ -28,7 +28,7 @@ pub fn warn(archive: &Archive, plan: &TopicPlan) {
 
 /// Whether the first or the last batch of a file has an encrypted record.
 fn has_envelope(path: &Path, has: Extent) -> anyhow::Result<bool> {
-    let mut batches = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
+    let mut batches = BatchReader::whole(path, has)?;
     for number in [0, has.records.saturating_sub(1)] {
         batches.skip_to(number)?;
         if let Some((_, bytes)) = batches.next()?

@@ -31,6 +31,19 @@ pub fn warn(plans: &[TopicPlan]) {
                 plan.name
             ));
         }
+        if plan.deleted_left_out > 0 {
+            out::note(format!(
+                "topic {}: {} records that were trimmed or had expired stay out; --with-deleted \
+                 brings them back into an empty topic",
+                plan.name, plan.deleted_left_out
+            ));
+        }
+        if plan.held_back > 0 {
+            out::note(format!(
+                "topic {}: {} records behind an open transaction stay out",
+                plan.name, plan.held_back
+            ));
+        }
         if !plan.is_done() {
             for (key, value) in plan.withheld_retention().into_iter() {
                 let set = text::command(
@@ -56,8 +69,15 @@ pub fn warn(plans: &[TopicPlan]) {
     }
 }
 
-/// Says what the backup may lack, because it was made from survivors.
+/// Says what the backup may lack, because it was made from survivors or at several moments.
 pub fn warn_of_gaps(survey: &Inventory) {
+    if !survey.without_common_cut.is_empty() {
+        out::note(format!(
+            "warning: these topics weren't saved at one moment with the others, so transactions \
+             may be there only in part: {}",
+            selection::list(&survey.without_common_cut)
+        ));
+    }
     missing::warn(&survey.may_be_missing);
     if !survey.survivors.is_empty() {
         out::note(format!(
@@ -74,6 +94,7 @@ pub fn print(args: &RestoreArgs, plans: &[TopicPlan], survey: &Inventory) -> any
             "topics": Value::from_iter(plans.iter().map(topic_json)), "left_out": survey.left_out,
             "damaged": damaged_json(survey), "dry_run": args.dry_run,
             "may_be_missing": survey.may_be_missing, "survivors": survey.survivors,
+            "without_common_cut": survey.without_common_cut, "standby": args.standby,
         }));
     }
     if args.dry_run {
@@ -111,6 +132,7 @@ fn topic_json(plan: &TopicPlan) -> Value {
         "records": plan.topic.records(), "missing": plan.missing_records(), "action": plan.action(),
         "new_partitions": plan.new_partitions, "deleted_records": plan.deleted_records,
         "name_in_backup": plan.topic.name, "withheld_settings": plan.withheld_retention(),
+        "deleted_left_out": plan.deleted_left_out, "held_back": plan.held_back,
     })
 }
 

@@ -1,7 +1,7 @@
 //! Refuses to restore records into a cluster in which the ids of their schemas may mean other ones.
 
-use super::plan::Planner;
-use crate::backup::archive::batches::{BatchReader, Extent};
+use super::planning::Planner;
+use crate::backup::archive::batches::BatchReader;
 use crate::backup::archive::{Archive, TopicFile};
 use dlog_core::batch::decode_records;
 use dlog_core::{Record, TopicId};
@@ -9,7 +9,6 @@ use dlog_format::exit::{Exit, ExitError};
 use dlog_format::records::framing::Part;
 pub use dlog_format::schemas::TOPIC;
 use dlog_schema::SchemaId;
-use std::path::Path;
 
 /// Other binary data can begin with a zero too, but no registry has come this far.
 const ID_MAX: u32 = 1 << 24;
@@ -31,7 +30,7 @@ pub async fn check(
     let Ok(Some(saved)) = archive.finished_topic(TOPIC) else { return Ok(()) };
     let why = match planner.clone().plan(archive.recount(saved)?, TOPIC.to_owned(), there).await {
         Ok(Ok(_)) => return Ok(()),
-        Ok(Err(why)) => why,
+        Ok(Err(refusal)) => refusal.why,
         Err(error) => format!("the two {TOPIC} can't be compared: {error:#}"),
     };
     let Some(user) = tokio::task::block_in_place(|| {
@@ -52,14 +51,11 @@ pub async fn check(
 
 fn has_ids(archive: &Archive, topic: &TopicFile) -> bool {
     // Damage is reported when the records are restored.
-    let in_partition = |has: &Extent| {
-        file_has_ids(&archive.partition_path(&topic.name, has.partition), *has).unwrap_or(false)
-    };
-    topic.partitions.iter().any(in_partition)
+    let in_file = |batches| file_has_ids(batches).unwrap_or(false);
+    archive.all_files(topic).any(|files| files.readers().flatten().any(in_file))
 }
 
-fn file_has_ids(path: &Path, has: Extent) -> anyhow::Result<bool> {
-    let mut batches = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
+fn file_has_ids(mut batches: BatchReader) -> anyhow::Result<bool> {
     while let Some((_, bytes)) = batches.next()? {
         if decode_records(&bytes)?.map_while(Result::ok).any(|found| has_id(&found.record)) {
             return Ok(true);

@@ -1,6 +1,5 @@
 //! Reads a backup for a restore, and collects what is damaged or missing in it.
 
-use super::packing::Repacker;
 use crate::backup::archive::batches::{BatchReader, Damage, Extent};
 use crate::backup::archive::defaults::Defaults;
 use crate::backup::archive::groups::{CommittedOffset, GroupFile};
@@ -10,6 +9,7 @@ use crate::backup::meter::Meter;
 use crate::backup::missing::Missing;
 use crate::backup::selection;
 use dlog_core::TopicName;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -34,6 +34,8 @@ pub struct Inventory {
     pub survivors: BTreeSet<String>,
     /// What survivors couldn't give.
     pub may_be_missing: Vec<Missing>,
+    /// The topics whose transactions may be torn, because they don't end at the newest cut.
+    pub without_common_cut: Vec<String>,
 }
 
 impl Inventory {
@@ -67,7 +69,22 @@ impl Inventory {
         survey.survivors =
             survey.topics.iter().flat_map(|topic| topic.survivors.iter().cloned()).collect();
         survey.may_be_missing = archive.may_be_missing(&survey.topics);
+        survey.without_common_cut = survey.find_torn(archive);
         Ok(survey)
+    }
+
+    /// A topic without transactions counts if a transaction may have committed its offsets.
+    fn find_torn(&self, archive: &Archive) -> Vec<String> {
+        let newest = self.topics.iter().filter_map(|topic| topic.cut).max();
+        let (common, others): (Vec<_>, Vec<_>) =
+            self.topics.iter().partition(|topic| newest.is_some() && topic.cut == newest);
+        let groups = self.groups.iter().filter(|group| group.queue.is_none());
+        let read = BTreeSet::from_iter(groups.flat_map(|it| &it.positions).map(|at| &at.topic));
+        let has_outputs = LazyCell::new(|| common.iter().any(|it| has_transactions(archive, it)));
+        let may_be_torn = |topic: &&TopicFile| {
+            has_transactions(archive, topic) || (read.contains(&topic.name) && *has_outputs)
+        };
+        others.into_iter().filter(may_be_torn).map(|topic| topic.name.clone()).collect()
     }
 
     /// The content of a file; `None` if it is damaged, which is noted.
@@ -107,6 +124,18 @@ impl Inventory {
     }
 }
 
+/// Damage is reported when the records are read.
+fn has_transactions(archive: &Archive, topic: &TopicFile) -> bool {
+    // Each transaction leaves a marker, whose offset has no record.
+    let may_have = |has: &&Extent| {
+        has.has_gaps() || topic.end(has.partition).is_some_and(|end| end > has.next_offset)
+    };
+    topic.partitions.iter().filter(may_have).any(|has| {
+        let files = archive.files(topic, has.partition);
+        files.readers().flatten().any(|mut batches| batches.has_transactions().unwrap_or(false))
+    })
+}
+
 /// Reads every file of batches as a restore would.
 ///
 /// # Errors
@@ -115,10 +144,9 @@ pub fn check_records(archive: &Archive, topics: &[&TopicFile]) -> anyhow::Result
     let meter = Meter::new(topics.iter().map(|topic| topic.bytes()).sum());
     let mut damaged = Vec::new();
     for topic in topics {
-        for has in topic.partitions.iter().filter(|has| has.bytes > 0 || has.records > 0) {
-            if let Err(error) =
-                check_file(&archive.partition_path(&topic.name, has.partition), *has, &meter)
-            {
+        for files in archive.all_files(topic) {
+            let checked = files.0.iter().try_for_each(|(path, has)| check_file(path, *has, &meter));
+            if let Err(error) = checked {
                 damaged.push(error.downcast()?);
             }
         }
@@ -128,13 +156,11 @@ pub fn check_records(archive: &Archive, topics: &[&TopicFile]) -> anyhow::Result
 }
 
 fn check_file(path: &Path, has: Extent, meter: &Meter) -> anyhow::Result<()> {
-    let mut packing = Repacker::open(path, has, 0)?;
-    while let Some(packed) = packing.next()? {
-        meter.add(packed.bytes.len() as u64);
+    let mut batches = BatchReader::whole(path, has)?;
+    while let Some((_, bytes)) = batches.next()? {
+        meter.add(bytes.len() as u64);
     }
-    let mut headers = BatchReader::open(path, Extent::empty(has.partition), has.bytes)?;
-    headers.skip_to(u64::MAX)?;
-    let intact = headers.passed();
+    let intact = batches.passed();
     if (intact.records, intact.next_offset) != (has.records, has.next_offset) {
         let why =
             format!("topic.json says records {}, next_offset {}", has.records, has.next_offset);
