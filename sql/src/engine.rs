@@ -15,6 +15,7 @@ pub mod rows;
 pub mod script;
 pub mod settings;
 mod slot;
+mod snapshots;
 mod stopping;
 pub mod system;
 mod table;

@@ -1,7 +1,7 @@
 //! Says what to write instead of a statement that names something unknown.
 
 use super::Query;
-use super::catalog::{self, LATEST};
+use super::catalog::{HISTORY, LATEST, PUBLIC, Rows};
 use super::script::Words;
 use crate::error::{Error, Kind};
 use crate::records::columns::{self, Field, Type};
@@ -36,8 +36,9 @@ pub fn of_column(error: DataFusionError, query: &Query, words: &Words) -> Error 
             let fields = Vec::from_iter(
                 used.cloned().chain([Field { name: field.name.clone(), kind: Type::Text }]),
             );
+            let schema = [LATEST, HISTORY].into_iter().find(|it| words.has_run(&[it, "."]));
             let call = columns::show_call(
-                catalog::function(words.has_run(&[LATEST, "."])),
+                Rows::of_schema(schema.unwrap_or(PUBLIC)).function(),
                 topic,
                 &fields,
             );

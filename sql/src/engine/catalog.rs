@@ -1,7 +1,8 @@
-//! The ways to name a topic: `flights`, `raw.flights`, `latest.flights`, and with declared fields
-//! `topic('flights', 'origin text')` and `latest('flights', 'origin text')`.
+//! The ways to name a topic: `flights`, `raw.flights`, `latest.flights` and `history.flights`, and
+//! with declared fields `topic('flights', 'origin text')`, `latest(…)` and `history(…)`.
 
-use super::table::{Snapshots, Table};
+use super::snapshots::Snapshots;
+use super::table::Table;
 use crate::error::{Kind, Result};
 use crate::records::columns::{self, COMMON};
 use crate::records::convert::Doubts;
@@ -12,6 +13,7 @@ use datafusion::catalog::{
 use datafusion::common::TableReference;
 use datafusion::prelude::SessionContext;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 pub const CATALOG: &str = "dlog";
@@ -21,9 +23,40 @@ pub const PUBLIC: &str = "public";
 pub const RAW: &str = "raw";
 /// The schema whose tables have the newest record of each key.
 pub const LATEST: &str = "latest";
-pub const SCHEMAS: [&str; 3] = [PUBLIC, RAW, LATEST];
+/// The schema whose tables have all records, also those that compaction will remove.
+pub const HISTORY: &str = "history";
+pub const SCHEMAS: [&str; 4] = [PUBLIC, RAW, LATEST, HISTORY];
 
-/// Adds the schemas, with these further ones, and the functions `topic` and `latest`.
+/// Which records of a topic a table has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rows {
+    /// Those that compaction keeps. Any other answer would depend on when it has run.
+    Current,
+    /// The newest of each key.
+    Latest,
+    All,
+}
+
+impl Rows {
+    pub fn of_schema(schema: &str) -> Rows {
+        match schema {
+            LATEST => Rows::Latest,
+            RAW | HISTORY => Rows::All,
+            _ => Rows::Current,
+        }
+    }
+
+    /// The function that declares the fields of such a table.
+    pub fn function(self) -> &'static str {
+        match self {
+            Rows::Current => "topic",
+            Rows::Latest => LATEST,
+            Rows::All => HISTORY,
+        }
+    }
+}
+
+/// Adds the schemas, with these further ones, and the functions that declare fields.
 pub fn install(
     context: &SessionContext,
     snapshots: &Arc<Snapshots>,
@@ -33,18 +66,11 @@ pub fn install(
     for schema in SCHEMAS.into_iter().chain(further) {
         catalog.register_schema(schema, Arc::new(MemorySchemaProvider::new()))?;
     }
-    for is_latest in [false, true] {
-        context.register_udtf(
-            function(is_latest),
-            Arc::new(Declared { snapshots: Arc::clone(snapshots), is_latest }),
-        );
+    for rows in [Rows::Current, Rows::Latest, Rows::All] {
+        let declared = Declared { snapshots: Arc::clone(snapshots), rows };
+        context.register_udtf(rows.function(), Arc::new(declared));
     }
     Ok(())
-}
-
-/// The function that declares the fields of a table.
-pub fn function(is_latest: bool) -> &'static str {
-    if is_latest { LATEST } else { "topic" }
 }
 
 /// The table of this name, which is in `default` unless it names a schema. It is sampled unless
@@ -58,7 +84,7 @@ pub async fn table(
     let name = table.table().to_owned();
     let no_path = || {
         Kind::UnknownTopic.error(format!(
-            "there is no table {table}: search_path has none of public, raw and latest"
+            "there is no table {table}: search_path has none of public, raw, latest and history"
         ))
     };
     let schema = table.schema().or(default).ok_or_else(no_path)?;
@@ -74,35 +100,30 @@ pub async fn table(
         }
         _ => error,
     })?;
-    let raw = Table::new(snapshots, &name, columns::RAW.to_vec(), schema == LATEST);
+    let raw = Table::new(snapshots, &name, columns::RAW.to_vec(), Rows::of_schema(schema));
     if schema == RAW {
         return Ok(raw);
     }
-    let sample = async {
-        match samples.get(&name) {
-            Some(known) => Ok(known.clone()),
-            None => Sample::take(&snapshot.topic, &snapshot.offsets).await,
+    let sample = match samples.entry(name) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(place) => {
+            place.insert(Sample::take(&snapshot.topic, &snapshot.offsets).await?)
         }
     };
-    let (sample, is_compacted) =
-        tokio::join!(sample, async { schema == PUBLIC && snapshot.topic.is_compacted().await });
-    let sample = samples.entry(name.clone()).insert_entry(sample?).into_mut();
     sample.warn(&snapshot.topic);
-    if is_compacted {
-        snapshots.warnings.add(format!(
-            "{name} is compacted, so it may still have replaced and deleted entries; {LATEST}.{} \
-             has the current ones",
-            columns::quote(&name)
-        ));
-    }
-    let doubts = Doubts { of_numbers: true, of_fields: sample.doubtful.clone(), of_others: false };
+    let doubts = Doubts {
+        of_numbers: true,
+        of_fields: sample.doubtful.clone(),
+        without_values: sample.without_values.clone(),
+        of_others: false,
+    };
     Ok(Table { columns: sample.columns(), doubts, ..raw })
 }
 
 #[derive(Debug)]
 struct Declared {
     snapshots: Arc<Snapshots>,
-    is_latest: bool,
+    rows: Rows,
 }
 
 impl TableFunctionImpl for Declared {
@@ -112,7 +133,7 @@ impl TableFunctionImpl for Declared {
     ) -> datafusion::common::Result<Arc<dyn TableProvider>> {
         let texts = Vec::from_iter(args.exprs().iter().map(|arg| arg.as_literal()?.try_as_str()?));
         let [Some(name), Some(list)] = texts[..] else {
-            let function = function(self.is_latest);
+            let function = self.rows.function();
             return Err(Kind::Syntax
                 .error(format!(
                     "{function} takes two texts, like {function}('flights', 'dep_delay double')"
@@ -123,7 +144,7 @@ impl TableFunctionImpl for Declared {
             &self.snapshots,
             name,
             columns::of(&columns::parse(list)?, &COMMON),
-            self.is_latest,
+            self.rows,
         )))
     }
 }

@@ -4,6 +4,7 @@
 //! memory. If even those don't fit, the keys are divided into classes by their hash, and each class
 //! has its two passes.
 
+use super::catalog::Rows;
 use super::table::{self, Part};
 use crate::error::Result;
 use crate::records::source::Topic;
@@ -49,10 +50,14 @@ pub struct Latest {
     waiting: Vec<Class>,
     /// The keys of `class` whose newest record has yet to be sent.
     keys: HashMap<Hash, Newest>,
+    /// Whether the records without a key are rows too, since compaction keeps them.
+    keeps_keyless: bool,
+    /// Whether some of those have yet to be sent; `None` once they are.
+    has_keyless: Option<bool>,
 }
 
 impl Latest {
-    pub fn new(topic: Topic, memory: MemoryReservation) -> Latest {
+    pub fn new(topic: Topic, memory: MemoryReservation, rows: Rows) -> Latest {
         let class = Class::default();
         Latest {
             topic,
@@ -61,6 +66,8 @@ impl Latest {
             class,
             waiting: vec![class],
             keys: HashMap::new(),
+            keeps_keyless: rows == Rows::Current,
+            has_keyless: Some(false),
         }
     }
 
@@ -103,7 +110,11 @@ impl Latest {
         while let Some(chunk) = chunks.try_next().await? {
             for found in &chunk {
                 let Some(hash) = self.hash(found) else {
-                    self.warn("has records without a key, which are left out");
+                    if self.keeps_keyless {
+                        self.has_keyless = self.has_keyless.and(Some(true));
+                    } else {
+                        self.warn("has records without a key, which are left out");
+                    }
                     continue;
                 };
                 if adds_keys && self.keys.len() == self.keys.capacity() {
@@ -167,10 +178,14 @@ impl Latest {
         sender: &mpsc::Sender<Vec<ConsumedRecord>>,
     ) -> Result<()> {
         let mut chunks = table::read(&self.topic, parts, table::READERS);
-        while !self.keys.is_empty()
+        let sends_keyless = self.has_keyless.take() == Some(true);
+        while (sends_keyless || !self.keys.is_empty())
             && let Some(mut chunk) = chunks.try_next().await?
         {
             chunk.retain(|found| {
+                if found.record.key.is_none() {
+                    return sends_keyless;
+                }
                 let is_it = |newest: &Newest| {
                     (newest.partition, newest.offset) == (found.partition, found.offset.0)
                 };
@@ -187,10 +202,11 @@ impl Latest {
     async fn behind(&self, parts: &[Part]) -> Result<Vec<Part>> {
         let partitions = Vec::from_iter(parts.iter().map(|part| part.partition));
         let now = self.topic.offsets(&partitions, OffsetsQuery::default()).await?;
-        let rest = parts
-            .iter()
-            .zip(now)
-            .map(|(part, now)| Part { offsets: part.offsets.end..now.high_watermark, ..*part });
-        Ok(rest.collect())
+        let mut rest = Vec::new();
+        for (part, now) in parts.iter().zip(now) {
+            let end = if self.topic.may_pass_end(&now)? { now.high_watermark } else { 0 };
+            rest.push(Part { offsets: part.offsets.end..end.max(part.offsets.end), ..*part });
+        }
+        Ok(rest)
     }
 }

@@ -4,10 +4,10 @@ use super::dialect::parameters::{self, Parameters};
 use super::dialect::syntax::Rewriter;
 use super::dialect::{self, Dialect, frames, names, sets, udf};
 use super::script::Words;
+use super::snapshots::Snapshots;
 use super::stopping::{self, Batches};
 use super::system::functions::{self, Functions};
 use super::system::{self, INFORMATION_SCHEMA, PG_CATALOG, Relation, System};
-use super::table::Snapshots;
 use super::{CATALOG, PUBLIC, Prepared, Query, Session, advice, catalog, parsing, rows};
 use crate::error::Result;
 use crate::records::columns::{self, Column};
@@ -182,7 +182,15 @@ impl Planner {
         let has_star = ["select", ",", ".", "distinct"]
             .into_iter()
             .any(|before| self.words.has_run(&[before, "*"]));
-        for name in state.resolve_table_references(statement)? {
+        let names = state.resolve_table_references(statement)?;
+        // The samples and the scans then share a cut.
+        for name in &names {
+            let is_system = matches!(name.schema(), Some(PG_CATALOG | INFORMATION_SCHEMA));
+            if !is_system && !state.table_functions().contains_key(name.table()) {
+                self.snapshots.name(name.table());
+            }
+        }
+        for name in names {
             let table = match name.schema() {
                 Some(PG_CATALOG | INFORMATION_SCHEMA) => system.table(&name),
                 _ => {

@@ -1,13 +1,13 @@
 //! [`Table`]: scans a topic for DataFusion.
 
+use super::catalog::Rows;
 use super::latest::Latest;
-use super::{bounds, catalog, rows};
+use super::snapshots::{Snapshot, Snapshots};
+use super::{bounds, rows};
 use crate::error::{Error, Result};
 use crate::records::columns::{self, Column};
 use crate::records::convert::{Converter, Doubts, Purpose};
-use crate::records::source::{Reader, Source, Topic};
-use crate::records::times::Zone;
-use crate::records::warnings::Warnings;
+use crate::records::source::{Reader, Topic};
 use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
@@ -22,47 +22,12 @@ use dlog_client::v1::PartitionOffsets;
 use dlog_client::{ConsumedRecord, OffsetsQuery, OnGap, TimestampMs};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::mpsc;
 
 /// Partitions that a scan reads at once, so that they wait together for a slow object store.
 pub const READERS: usize = 8;
-
-/// The topics of one statement. Each is looked up once, so a self-join sees the same records twice.
-#[derive(Debug)]
-pub struct Snapshots {
-    pub source: Source,
-    pub warnings: Warnings,
-    zone: Zone,
-    known: Mutex<BTreeMap<String, Arc<Snapshot>>>,
-}
-
-#[derive(Debug)]
-pub struct Snapshot {
-    pub topic: Topic,
-    pub offsets: Vec<PartitionOffsets>,
-}
-
-impl Snapshots {
-    pub fn new(source: Source, zone: Zone, warnings: Warnings) -> Snapshots {
-        Snapshots { source: source.begin(&warnings), warnings, zone, known: Mutex::default() }
-    }
-
-    pub async fn get(&self, name: &str) -> Result<Arc<Snapshot>> {
-        let mut known = self.known.lock().await;
-        if !known.contains_key(name) {
-            let topic = self.source.topic(name, &self.warnings).await?;
-            let offsets = topic.stable_offsets(&[]).await?;
-            if let Some(first) = offsets.first() {
-                topic.check_permission(first).await?;
-            }
-            known.insert(name.to_owned(), Arc::new(Snapshot { topic, offsets }));
-        }
-        Ok(Arc::clone(&known[name]))
-    }
-}
 
 impl Snapshot {
     /// The parts of the topic that can have rows for these conditions.
@@ -99,23 +64,18 @@ pub struct Table {
     pub snapshots: Arc<Snapshots>,
     pub name: String,
     pub columns: Vec<Column>,
-    /// Whether it has only the newest record of each key.
-    pub is_latest: bool,
+    pub rows: Rows,
     pub doubts: Doubts,
 }
 
 impl Table {
-    pub fn new(
-        snapshots: &Arc<Snapshots>,
-        name: &str,
-        columns: Vec<Column>,
-        is_latest: bool,
-    ) -> Table {
+    pub fn new(snapshots: &Arc<Snapshots>, name: &str, columns: Vec<Column>, rows: Rows) -> Table {
+        snapshots.name(name);
         Table {
             snapshots: Arc::clone(snapshots),
             name: name.to_owned(),
             columns,
-            is_latest,
+            rows,
             doubts: Doubts::default(),
         }
     }
@@ -132,7 +92,7 @@ impl Table {
         let columns = projection.map_or_else(|| self.columns.clone(), chosen);
         let fields = |columns: &[Column]| columns.iter().filter_map(Column::field).count();
         let of_others = self.doubts.of_others && fields(&columns) == fields(&self.columns);
-        let purpose = Purpose::Query(catalog::function(self.is_latest));
+        let purpose = Purpose::Query(self.rows.function());
         let converter = Converter::new(&self.name, columns, purpose, &self.snapshots.warnings);
         converter
             .with_doubts(Doubts { of_others, ..self.doubts.clone() })
@@ -165,19 +125,23 @@ impl TableProvider for Table {
         limit: Option<usize>,
     ) -> datafusion::common::Result<Arc<dyn ExecutionPlan>> {
         let snapshot = self.snapshots.get(&self.name).await?;
+        let is_latest = match self.rows {
+            Rows::Current => snapshot.topic.is_compacted().await?,
+            rows => rows == Rows::Latest,
+        };
         // A record that a condition excludes may still replace one that it allows.
-        let parts = snapshot.parts(if self.is_latest { &[] } else { filters }).await?;
+        let parts = snapshot.parts(if is_latest { &[] } else { filters }).await?;
         let converter = Arc::new(self.converter(projection));
         let threads = state.config().target_partitions();
-        let count = if self.is_latest { 1 } else { parts.len().clamp(1, threads) };
+        let count = if is_latest { 1 } else { parts.len().clamp(1, threads) };
         let scan = |number: usize| {
             let parts = parts.iter().skip(number).step_by(count).cloned().collect();
             let readers = READERS.div_ceil(count);
             let threads = threads.div_ceil(count);
             let topic = snapshot.topic.clone();
             let converter = Arc::clone(&converter);
-            Arc::new(Scan { topic, converter, parts, is_latest: self.is_latest, readers, threads })
-                as _
+            let rows = if is_latest { self.rows } else { Rows::All };
+            Arc::new(Scan { topic, converter, parts, rows, readers, threads }) as _
         };
         let scans = (0..count).map(scan).collect();
         Ok(Arc::new(StreamingTableExec::try_new(
@@ -220,8 +184,11 @@ impl Part {
                     // Meanwhile, compaction may have removed a record for a newer one behind the
                     // end.
                     let now = topic.offsets(&[part.partition], OffsetsQuery::default()).await?;
-                    part.offsets = part.offsets.end
-                        ..now.first().map_or(0, |marks| marks.compacted_to).min(part.limit);
+                    let end = match now.first() {
+                        Some(now) if topic.may_pass_end(now)? => now.compacted_to,
+                        _ => 0,
+                    };
+                    part.offsets = part.offsets.end..end.min(part.limit);
                 }
                 Ok(None)
             },
@@ -248,7 +215,8 @@ struct Scan {
     topic: Topic,
     converter: Arc<Converter>,
     parts: Vec<Part>,
-    is_latest: bool,
+    /// [`Rows::Current`] only if the topic is compacted.
+    rows: Rows,
     /// How many parts are read at once.
     readers: usize,
     /// How many chunks are converted at once.
@@ -261,7 +229,8 @@ impl Scan {
             .with_can_spill(true)
             .register(context.memory_pool());
         let (sender, sent) = mpsc::channel(1);
-        let work = Latest::new(self.topic.clone(), memory).send(self.parts.clone(), sender);
+        let work =
+            Latest::new(self.topic.clone(), memory, self.rows).send(self.parts.clone(), sender);
         rows::sent_by(work.boxed(), sent)
     }
 }
@@ -272,10 +241,9 @@ impl PartitionStream for Scan {
     }
 
     fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
-        let chunks = if self.is_latest {
-            self.latest(&context)
-        } else {
-            read(&self.topic, &self.parts, self.readers)
+        let chunks = match self.rows {
+            Rows::All => read(&self.topic, &self.parts, self.readers),
+            Rows::Current | Rows::Latest => self.latest(&context),
         };
         let shared = (Arc::clone(&self.converter), Arc::new(self.topic.clone()));
         let convert = move |chunk: Vec<ConsumedRecord>| {

@@ -145,8 +145,16 @@ async fn with_added_columns(
     }
 }
 
-fn sampled(topic: &Topic, sample: Sample) -> Vec<Field> {
+fn sampled(topic: &Topic, mut sample: Sample) -> Vec<Field> {
     sample.warn(topic);
+    // A column keeps its type for good, so none is guessed.
+    sample.fields.retain(|field| !sample.without_values.contains(&field.name));
+    if let Some(name) = sample.without_values.first() {
+        topic.warnings.add(format!(
+            "fields without a value so far, such as {name}, stay in _value; --columns adds them to \
+             later files"
+        ));
+    }
     let is_column = |name: &str| sample.fields.iter().any(|field| field.name == name);
     sample.caveats.warn(&topic.name, &topic.warnings, is_column, true);
     if sample.fields.is_empty() {

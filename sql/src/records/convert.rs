@@ -41,6 +41,8 @@ pub struct Doubts {
     pub of_numbers: bool,
     /// Anything but text in these.
     pub of_fields: BTreeSet<String>,
+    /// Those of them that had no value in the sample. Anything but text there is an error.
+    pub without_values: BTreeSet<String>,
     /// Fields that are no column.
     pub of_others: bool,
 }
@@ -258,7 +260,7 @@ impl Converter {
                     fits = false;
                 } else if let Some(json) = member
                     && watches[place].applies(json)
-                    && self.doubt(record, place, json)
+                    && self.doubt(record, place, json)?
                 {
                     watches[place] = Watch::Nothing;
                 }
@@ -331,7 +333,7 @@ impl Converter {
 
     /// Warns if a value that fits its column would give wrong answers there. Returns whether it
     /// has.
-    fn doubt(&self, record: &ConsumedRecord, place: usize, json: &str) -> bool {
+    fn doubt(&self, record: &ConsumedRecord, place: usize, json: &str) -> Result<bool> {
         let Field { name, kind } = &self.fields[place];
         let (better, effect) = match kind {
             Type::Double if numbers::is_rounded(json::bare(json)) => {
@@ -342,15 +344,23 @@ impl Converter {
                 )
             }
             Type::Text => match json::type_of(json) {
-                Some(Type::Text) | None => return false,
+                Some(Type::Text) | None => return Ok(false),
+                Some(own) if self.doubts.without_values.contains(name) => {
+                    let place = self.place(record, name, json);
+                    let error = Kind::Misfit
+                        .error(format!("{place}, but the sample has no value for its type"));
+                    return Err(
+                        error.with_advice(&self.advice(Field { name: name.clone(), kind: own }))
+                    );
+                }
                 Some(own) => {
                     (own, "but the sample has made it text, so it is compared and ordered as text")
                 }
             },
-            _ => return false,
+            _ => return Ok(false),
         };
         self.warn(record, Field { name: name.clone(), kind: better }, json, effect);
-        true
+        Ok(true)
     }
 
     fn left_out(&self, record: &ConsumedRecord, name: &str, json: &str) {

@@ -1,4 +1,5 @@
-//! Finds a topic's fields and their types in its newest records.
+//! Finds a topic's fields and their types in its newest records. If those have no value for a
+//! field, the oldest ones are asked too.
 
 mod schemas;
 
@@ -19,6 +20,7 @@ use std::collections::{BTreeSet, HashMap};
 
 const RECORDS_MAX: u64 = 10_000;
 const BYTES_MAX: u64 = 16 << 20;
+const OLDEST_OFFSETS: u64 = 2_000;
 const PARTITIONS_MAX: usize = 16;
 /// The offsets of the first read from a partition's end, and how much larger each further one may
 /// be.
@@ -37,6 +39,9 @@ pub struct Sample {
     /// The fields that are text only because they had no value, or times among other values.
     #[serde(default)]
     pub doubtful: BTreeSet<String>,
+    /// Those of them that had no value.
+    #[serde(default)]
+    pub without_values: BTreeSet<String>,
     /// What the values seem to be, if SQL can't read them.
     #[serde(default)]
     pub foreign_format: Option<String>,
@@ -54,27 +59,26 @@ impl Sample {
     /// `all` are the offsets of the topic's partitions.
     pub async fn take(topic: &Topic, all: &[PartitionOffsets]) -> Result<Sample> {
         let filled = all.iter().filter(|marks| marks.log_start < marks.high_watermark);
-        let partitions = Vec::from_iter(filled.map(|marks| marks.partition).take(PARTITIONS_MAX));
-        let count = partitions.len() as u64;
-        let mut inference = Inference::default();
-        let mut records = Vec::new();
-        if let Some(each) = RECORDS_MAX.checked_div(count) {
-            let all = topic
-                .offsets(&partitions, OffsetsQuery { at: None, last_records: Some(each) })
-                .await?;
-            records =
-                try_join_all(all.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count)))
-                    .await?;
+        let filled = Vec::from_iter(filled.take(PARTITIONS_MAX));
+        let count = filled.len() as u64;
+        let Some(each) = RECORDS_MAX.checked_div(count) else {
+            return Ok(Inference::of(topic, Vec::new()).await?.finish());
+        };
+        let partitions = Vec::from_iter(filled.iter().map(|marks| marks.partition));
+        let query = OffsetsQuery { at: None, last_records: Some(each) };
+        let mut newest = topic.offsets(&partitions, query).await?;
+        for (now, marks) in newest.iter_mut().zip(&filled) {
+            // The statement doesn't read what was written since.
+            let later = now.high_watermark.saturating_sub(marks.high_watermark);
+            now.last_records_offset =
+                now.last_records_offset.map(|first| first.saturating_sub(later).max(now.log_start));
+            now.high_watermark -= later;
         }
-        let records = Vec::from_iter(
-            records.into_iter().flatten().filter(|found| found.record.value.is_some()),
-        );
-        match topic.decoder().filter(|decoder| decoder.decodes(Part::Value)) {
-            Some(decoder) => inference.add_decoded(decoder, &topic.name, &records).await?,
-            None => records.iter().for_each(|found| inference.add_stored(&found.record)),
-        }
-        if let Some(decoder) = topic.decoder() {
-            inference.add_scalars(decoder, &topic.name, &records).await?;
+        let reads = newest.iter().map(|marks| last_records(topic, marks, BYTES_MAX / count));
+        let mut inference = Inference::of(topic, try_join_all(reads).await?).await?;
+        if inference.lacks_values() {
+            let reads = filled.iter().map(|marks| first_records(topic, marks, count));
+            inference.complete(Inference::of(topic, try_join_all(reads).await?).await?);
         }
         Ok(inference.finish())
     }
@@ -149,6 +153,22 @@ async fn last_records(
     Ok(records)
 }
 
+/// A partition's share of the oldest records.
+async fn first_records(
+    topic: &Topic,
+    marks: &PartitionOffsets,
+    partitions: u64,
+) -> Result<Vec<ConsumedRecord>> {
+    let end = marks.high_watermark.min(marks.log_start + OLDEST_OFFSETS / partitions);
+    let mut reader = topic.read(marks.partition, marks.log_start..end, OnGap::Earliest).await?;
+    let mut budget = BYTES_MAX / partitions;
+    let mut records = Vec::new();
+    while let Some(chunk) = reader.next_chunk(&mut budget).await? {
+        records.extend(chunk);
+    }
+    Ok(records)
+}
+
 /// What is known of one field.
 #[derive(Default)]
 struct Seen {
@@ -167,6 +187,10 @@ struct Seen {
 }
 
 impl Seen {
+    fn is_unknown(&self) -> bool {
+        self.kind.is_none() && self.declared.is_none() && !self.has_open_scale
+    }
+
     fn add(&mut self, json: &str) {
         let Some(own) = json::type_of(json) else { return };
         self.has_times |= matches!(own, Type::Timestamp | Type::Timestamptz);
@@ -229,6 +253,42 @@ struct Inference {
 }
 
 impl Inference {
+    async fn of(topic: &Topic, by_partition: Vec<Vec<ConsumedRecord>>) -> Result<Inference> {
+        let mut inference = Inference::default();
+        let all = by_partition.into_iter().flatten();
+        let records = Vec::from_iter(all.filter(|found| found.record.value.is_some()));
+        match topic.decoder().filter(|decoder| decoder.decodes(Part::Value)) {
+            Some(decoder) => inference.add_decoded(decoder, &topic.name, &records).await?,
+            None => records.iter().for_each(|found| inference.add_stored(&found.record)),
+        }
+        if let Some(decoder) = topic.decoder() {
+            inference.add_scalars(decoder, &topic.name, &records).await?;
+        }
+        Ok(inference)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.fields.is_empty() && !self.has_other_values && self.undecodable.is_none()
+    }
+
+    fn lacks_values(&self) -> bool {
+        self.is_empty() || self.fields.iter().any(|(_, seen)| seen.is_unknown())
+    }
+
+    /// Takes from older records what the newest ones don't tell.
+    fn complete(&mut self, older: Inference) {
+        if self.is_empty() {
+            *self = older;
+            return;
+        }
+        for (name, seen) in older.fields {
+            let own = self.places.get(&name).map(|place| &mut self.fields[*place].1);
+            if let Some(own) = own.filter(|own| own.is_unknown()) {
+                *own = seen;
+            }
+        }
+    }
+
     fn add_stored(&mut self, record: &Record) {
         self.add(record.value.as_deref().unwrap_or_default());
         self.foreign_format =
@@ -298,9 +358,20 @@ impl Inference {
             .filter(|(_, seen)| is_doubtful(seen))
             .map(|(name, _)| name.clone())
             .collect();
+        let unknown = fields.iter().filter(|(_, seen)| seen.is_unknown());
+        let without_values = unknown.map(|(name, _)| name.clone()).collect();
         let fields =
             fields.into_iter().map(|(name, seen)| Field { name, kind: seen.kind() }).collect();
-        Sample { fields, has_other_values, doubtful, foreign_format, left_out, scalars, caveats }
+        Sample {
+            fields,
+            has_other_values,
+            doubtful,
+            without_values,
+            foreign_format,
+            left_out,
+            scalars,
+            caveats,
+        }
     }
 }
 

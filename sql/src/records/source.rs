@@ -5,10 +5,10 @@ use super::warnings::Warnings;
 use crate::error::{Kind, Result};
 use datafusion::common::runtime::SpawnedTask;
 use dlog_client::encryption::{Decryption, is_sealed};
-use dlog_client::v1::{Operation, PartitionOffsets, Resource};
+use dlog_client::v1::{Operation, PartitionCut, PartitionOffsets, Resource};
 use dlog_client::{
-    Client, ConsumedRecord, Consumer, ConsumerOptions, End, HeldBack, Offset, OffsetsQuery, OnGap,
-    Start,
+    Client, ConsumedRecord, Consumer, ConsumerOptions, Cut, End, ErrorCode, HeldBack, Isolation,
+    Offset, OffsetsQuery, OnGap, Start,
 };
 use dlog_core::{TopicId, text};
 use dlog_format::cli::similar;
@@ -21,7 +21,6 @@ use tokio::runtime::Handle;
 /// The most records and bytes that are converted at once.
 const CHUNK_RECORDS: usize = 4_096;
 const CHUNK_BYTES: usize = 1 << 20;
-const DESCRIBE_WAIT: Duration = Duration::from_secs(1);
 
 /// One user's access to the cluster.
 #[derive(Clone)]
@@ -44,6 +43,8 @@ pub struct Topic {
     pub partitions: u32,
     pub warnings: Warnings,
     source: Source,
+    /// The cut as of which it is read. It has the topic.
+    cut: Option<Arc<Cut>>,
 }
 
 /// The records of a range of one partition.
@@ -119,6 +120,17 @@ impl Source {
         Ok(self.call(async |client| client.security().who_am_i().await).await?.user)
     }
 
+    /// A cut of these topics; `None` until the upgrade to 0.10 is finished.
+    pub async fn cut(&self, names: Vec<String>) -> Result<Option<Arc<Cut>>> {
+        self.call(|client| async move {
+            match client.admin().cut(&Vec::from_iter(names.iter().map(String::as_str))).await {
+                Err(error) if error.code() == ErrorCode::Unsupported => Ok(None),
+                cut => cut.map(|cut| Some(Arc::new(cut))),
+            }
+        })
+        .await
+    }
+
     pub async fn topic(&self, name: &str, warnings: &Warnings) -> Result<Topic> {
         match self.look_up(name, warnings).await {
             // A node can't tell a reader from a writer here, and would suggest the grant to write.
@@ -144,7 +156,14 @@ impl Source {
             let partitions =
                 similar::explain(&admin, &name, admin.refresh_topic(&name, Duration::ZERO).await)
                     .await?;
-            Ok(Topic { id: admin.topic_id(&name).await?, name, partitions, warnings, source })
+            Ok(Topic {
+                id: admin.topic_id(&name).await?,
+                name,
+                partitions,
+                warnings,
+                source,
+                cut: None,
+            })
         })
         .await
     }
@@ -155,7 +174,42 @@ impl Topic {
         self.source.decoder.as_deref()
     }
 
-    /// The offsets of these partitions, or of all if there are none.
+    /// Lets it be read as of a cut. Returns the offsets of its partitions there.
+    pub fn end_at(&mut self, cut: Arc<Cut>) -> Result<Vec<PartitionOffsets>> {
+        let own = cut.topic(&self.name)?;
+        self.check_id(TopicId(own.id))?;
+        let offsets = |partition: &PartitionCut| {
+            let mut offsets = partition.offsets.clone().unwrap_or_default();
+            offsets.high_watermark = partition.end;
+            offsets
+        };
+        let all = own.partitions.iter().map(offsets).collect();
+        self.cut = Some(cut);
+        Ok(all)
+    }
+
+    fn cut_of(&self, partition: u32) -> Option<&PartitionCut> {
+        self.cut.as_ref()?.topic(&self.name).ok()?.partitions.get(partition as usize)
+    }
+
+    /// Whether a read may pass its end, to find what compaction has replaced records with. `now`
+    /// has a partition's present offsets. It fails if that is necessary, and could tear a
+    /// transaction.
+    pub fn may_pass_end(&self, now: &PartitionOffsets) -> Result<bool> {
+        match self.cut_of(now.partition) {
+            Some(cut) if now.has_transactions && now.compacted_to > cut.stable_end() => {
+                Err(Kind::Cluster.error(format!(
+                    "compaction has replaced records of {}/{} while they were read; begin again",
+                    self.name, now.partition
+                )))
+            }
+            Some(_) => Ok(!now.has_transactions),
+            None => Ok(true),
+        }
+    }
+
+    /// The present offsets of these partitions, or of all if there are none. For a topic that is
+    /// read as of a cut, they don't stop at open transactions.
     pub async fn offsets(
         &self,
         partitions: &[u32],
@@ -163,9 +217,12 @@ impl Topic {
     ) -> Result<Vec<PartitionOffsets>> {
         let name = self.name.clone();
         let partitions = partitions.to_vec();
-        self.source
-            .call(|client| async move { client.admin().offsets(&name, &partitions, query).await })
-            .await
+        let isolation =
+            if self.cut.is_some() { Isolation::Uncommitted } else { Isolation::Committed };
+        let ask = |client: Client| async move {
+            client.with_isolation(isolation).admin().offsets(&name, &partitions, query).await
+        };
+        self.source.call(ask).await
     }
 
     /// The same, after open transactions have had a moment to end.
@@ -198,19 +255,14 @@ impl Topic {
         self.source.call(read).await.map(drop)
     }
 
-    /// It only decides on a warning, so a cluster that is slow to tell is not awaited.
-    pub async fn is_compacted(&self) -> bool {
+    pub async fn is_compacted(&self) -> Result<bool> {
+        if let Some(cut) = &self.cut {
+            return Ok(cut.topic(&self.name)?.compacted);
+        }
         let name = self.name.clone();
-        let described =
-            self.source.call(|client| async move { client.admin().describe_topic(&name).await });
-        let config = tokio::time::timeout(DESCRIBE_WAIT, described)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .map(|it| it.config);
-        config.is_some_and(|config| {
-            config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
-        })
+        let describe = |client: Client| async move { client.admin().describe_topic(&name).await };
+        let config = self.source.call(describe).await?.config;
+        Ok(config.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
     }
 
     /// The number of partitions now.
@@ -233,8 +285,12 @@ impl Topic {
             timeout: self.source.timeout,
             ..ConsumerOptions::new(&self.name)
         };
-        let mut consumer =
-            self.source.call(|client| async move { client.consumer(options).await }).await?;
+        let is_in_cut = self.cut_of(partition).is_some_and(|cut| offsets.end <= cut.end);
+        let cut = if is_in_cut { self.cut.clone() } else { None };
+        let open = |client: Client| async move {
+            cut.into_iter().fold(client, Client::at_cut).consumer(options).await
+        };
+        let mut consumer = self.source.call(open).await?;
         self.check_id(consumer.topic_id())?;
         if let Some(decryption) = &self.source.decryption {
             consumer = consumer.decrypting(decryption.clone())?;

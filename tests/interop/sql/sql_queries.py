@@ -7,6 +7,7 @@ import re
 import select
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pyarrow.parquet
 from nodes import until
@@ -83,10 +84,36 @@ class Queries(Case):
             until(lambda: "aborted" in self.dlog("consume state --isolation uncommitted")[0], "it is written")
             printed, said = self.dlog("sql -o csv 'select _value from state'")
             self.assertEqual(printed.split(), ["_value", "2", "3"])
-            self.assertIn("an open transaction holds back", said)
+            self.assertEqual(said, "")
             self.dlog("transaction abort open --yes")
         self.dlog("produce state --transaction", stdin=b"4\n")
         self.assertEqual(self.rows("select count(*), max(_value) from state"), [(3, "4")])
+
+    def test_a_statement_reads_past_an_open_transaction_and_tears_none(self):
+        self.dlog("topic create books --partitions 4")
+        writer = self.start(
+            "produce books -p 0 --transactional-id slow", stdin=subprocess.PIPE, stderr=subprocess.DEVNULL
+        )
+        transfer = lines(*({"k": n, "n": n} for n in range(-20, 21)))
+        with writer.stdin, ThreadPoolExecutor(2) as pool:
+            os.write(writer.stdin.fileno(), lines({"n": 1000}))
+            until(lambda: self.dlog("consume books --isolation uncommitted")[0], "it is written")
+            self.dlog("produce books --transaction --key-json /k", stdin=transfer)
+            recent = "select count(*), sum(n) from books where _timestamp > now() - interval '1 hour'"
+            self.assertEqual(self.rows(recent), [(41, 0)])
+            self.assertIn("an open transaction holds back", self.dlog("sql export books books-so-far")[1])
+            books = [
+                pool.submit(self.dlog, "produce books --transaction --key-json /k", stdin=transfer) for _ in range(60)
+            ]
+            credits = "select sum(n) from topic('books', 'n bigint') where n > 0"
+            apart = f"select (select sum(n) from books where n < 0) + ({credits})"
+            with self.serve().postgres() as postgres:
+                while not books[-1].done():
+                    self.assertEqual(postgres.execute(apart).fetchall(), [(0,)])
+            for booked in books:
+                booked.result()
+            self.dlog("transaction abort slow --yes")
+        self.assertEqual(self.rows("select count(*), sum(n) from books"), [(61 * 41, 0)])
 
     def test_what_writes_or_names_a_file_is_refused(self):
         (self.folder / "secret.csv").write_text("a\n1\n")

@@ -127,7 +127,7 @@ class Sessions(Case):
         ).fetchmany(2)
         self.assertEqual(got, [("id", "bigint"), ("at", "timestamp with time zone")])
         joined = "select count(*) from pg_class c join pg_attribute a on a.attrelid = c.oid where c.relname = 't'"
-        self.assertEqual(postgres.execute(joined).fetchone(), (18,))
+        self.assertEqual(postgres.execute(joined).fetchone(), (24,))
         self.assertEqual(
             postgres.execute("SELECT current_schema(),session_user,current_catalog").fetchone(),
             ("public", "dlog", "dlog"),

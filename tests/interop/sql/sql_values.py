@@ -27,10 +27,14 @@ class Values(Case):
 
     def test_numbers_in_a_column_of_text_are_never_ordered_in_silence(self):
         self.topic("refunds", lines(*({"n": n} for n in [9, 80, 1200] + [None] * 10_001)))
+        self.assertEqual(self.warned("select max(n) from refunds"), ([(1200,)], ""))
+        self.topic("rare", lines(*({"n": n} for n in [None] * 2_000 + [9, 80, 1200] + [None] * 10_001)))
         self.topic("quoted", lines(*({"n": n} for n in [9, 80, 1200, "35"])))
-        for topic in ["refunds", "quoted"]:
-            _, said = self.warned(f"select max(n) from {topic}")
-            self.assertIn(f"the field n is 9 at offset 0 in partition 0 of {topic}", said)
+        for place, said in [
+            ("2000 in partition 0 of rare", self.failure("select max(n) from rare")),
+            ("0 in partition 0 of quoted", self.warned("select max(n) from quoted")[1]),
+        ]:
+            self.assertIn(f"the field n is 9 at offset {place}", said)
             self.assertEqual(self.warned(f"select max(n) from {self.advised(said)}"), ([(1200,)], ""))
         self.assertIn("::numeric", self.warned("select max(json_get(_value, '/n')) from raw.quoted")[1])
         self.assertEqual(self.warned("select max(json_get(_value, '/n')::bigint) from raw.quoted"), ([(1200,)], ""))
@@ -103,10 +107,13 @@ class Values(Case):
     def test_latest_has_the_current_entries_before_and_after_compaction(self):
         puts = [(b"tea", b'{"n":5}'), (b"tea", b'{"n":3}'), (b"rice", b'{"n":"many"}'), (b"rice", None)]
         self.topic("stock", envelopes(*puts), "--partitions 2 --config cleanup.policy=compact", "--format json")
-        for _ in range(2):
+        for records in [4, 2]:
             self.assertEqual(self.warned("select _key, n from latest('stock', 'n bigint')"), ([("tea", 3)], ""))
             self.assertEqual(self.rows("select count(*) from latest.stock where _offset = 0"), [(0,)])
-            self.assertIn("latest.stock", self.warned("select count(*) from stock")[1])
+            for table in ["stock", "topic('stock', 'n bigint')"]:
+                self.assertEqual(self.warned(f"select count(*) from {table}"), ([(1,)], ""))
+            for table in ["history.stock", "raw.stock", "history('stock', 'n text')"]:
+                self.assertEqual(self.rows(f"select count(*) from {table}"), [(records,)])
             self.dlog("topic compact stock --wait")
 
     def test_latest_divides_keys_that_exceed_its_memory(self):

@@ -5,7 +5,7 @@ use super::Relation;
 use super::tables::{self, Layout, Row};
 use crate::engine::catalog::RAW;
 use crate::engine::settings::Settings;
-use crate::engine::table::Snapshots;
+use crate::engine::snapshots::Snapshots;
 use crate::error::{Error, Kind, Result};
 use crate::records::columns::{self, Column};
 use crate::records::sample::Sample;
