@@ -29,6 +29,24 @@ impl Admin {
         name: &str,
         to: &BTreeMap<u32, Offset>,
     ) -> Result<BTreeMap<u32, Offset>, Error> {
+        self.trim_partitions(name, to, false).await
+    }
+
+    /// As [`Admin::trim`], for a copy whose original has deleted records right below these offsets.
+    /// A reader before them gets an error, although the copy has had no record there.
+    ///
+    /// # Errors
+    /// Those of [`Admin::trim`].
+    pub async fn trim_lost(&self, name: &str, to: &BTreeMap<u32, Offset>) -> Result<(), Error> {
+        self.trim_partitions(name, to, true).await.map(drop)
+    }
+
+    async fn trim_partitions(
+        &self,
+        name: &str,
+        to: &BTreeMap<u32, Offset>,
+        is_loss: bool,
+    ) -> Result<BTreeMap<u32, Offset>, Error> {
         let deadline = self.client.deadline();
         let topic =
             self.client.refresh(&topic_name(name)?, false, Instant::now(), deadline).await?;
@@ -37,7 +55,7 @@ impl Admin {
             let client = self.client.clone();
             let topic = Arc::clone(&topic);
             let to = to[&partition.0];
-            async move { client.trim(&topic, partition, to, deadline).await }
+            async move { client.trim(&topic, partition, to, is_loss, deadline).await }
         })
         .await
     }
@@ -133,11 +151,16 @@ impl Client {
         topic: &Topic,
         partition: PartitionIndex,
         to: Offset,
+        is_loss: bool,
         deadline: Deadline,
     ) -> Result<Offset, Error> {
         let selector = Some((&TopicRef::Id(topic.id)).into());
-        let request =
-            v1::TrimPartitionRequest { topic: selector, partition: partition.0, to: Some(to.0) };
+        let request = v1::TrimPartitionRequest {
+            topic: selector,
+            partition: partition.0,
+            to: Some(to.0),
+            is_loss,
+        };
         let call = |connection: Connection, within: Duration| {
             let request = self.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).trim_partition(request).await }

@@ -79,6 +79,6 @@ async fn begin(
     let ended = watch.wait_for(|progress| progress.open_from.is_none_or(|first| first >= end));
     // After the deadline, the trim stops at the open transaction, or is refused.
     drop(tokio::time::timeout_at(deadline, ended).await);
-    trim::begin(broker.context(), &broker.caller, &replica, to)
+    trim::begin(broker.context(), &broker.caller, &replica, to, false)
         .map_err(|error| broker.number(&error))
 }

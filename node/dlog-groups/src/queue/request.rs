@@ -179,6 +179,8 @@ pub enum SavedState {
     Finished,
     /// Only for a restore: they are finished, whatever workers have done with them.
     Final,
+    /// As `New`. The jobs from here on that an earlier restore has left become new too.
+    Rewound,
     /// The last range of a partition. It is empty, and no later job was ever handed out.
     New,
 }

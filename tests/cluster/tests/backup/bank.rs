@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 const BOOKS: [&str; 2] = ["debits", "credits"];
 const GROUP: &str = "tellers";
 const PARTITIONS: u32 = 3;
+const ORDERS_PER_TRANSACTION: usize = 10;
 
 pub(super) fn client(cluster: &Cluster) -> Client {
     let options = ClientOptions::new(cluster.servers().split(',')).with_timeout(wait::LONG);
@@ -41,8 +42,11 @@ async fn book_orders(client: &Client, name: &str, commits: &AtomicU64) -> Result
     let mut consumer = client.shared_consumer(GROUP, options).await?;
     loop {
         let mut transaction = producer.begin();
-        let next = timeout(Duration::from_millis(100), consumer.next()).await;
-        if let Some(Event::Record { record: order, .. }) = next.ok().flatten().transpose()? {
+        for _ in 0..ORDERS_PER_TRANSACTION {
+            let next = timeout(Duration::from_millis(20), consumer.next()).await;
+            let Some(Event::Record { record: order, .. }) = next.ok().flatten().transpose()? else {
+                break;
+            };
             let amount = amount(&order.record);
             let partition = Some(amount as u32 % PARTITIONS);
             transaction.send("debits", partition, record(-amount)).await?;
@@ -149,9 +153,9 @@ fn each_backup_and_each_cut_has_whole_transfers_while_nodes_are_killed() {
     let orders = client(&cluster);
     runtime.spawn(async move {
         let producer = orders.producer(Default::default()).expect("a producer");
-        for amount in 1_i64.. {
+        for amount in 1..i64::MAX {
             drop(producer.send("orders", None, record(amount)).await);
-            sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(25)).await;
         }
     });
 
@@ -161,7 +165,7 @@ fn each_backup_and_each_cut_has_whole_transfers_while_nodes_are_killed() {
     for round in 0..rounds {
         let before = commits.load(Ordering::Relaxed);
         wait::until("the tellers work", wait::LONG, || {
-            (commits.load(Ordering::Relaxed) > before + 10).then_some(())
+            (commits.load(Ordering::Relaxed) > before + 4).then_some(())
         });
         let victim = (round % 2 == 1).then_some(round / 2 % 3);
         victim.into_iter().for_each(|node| cluster.nodes[node].kill());

@@ -114,7 +114,7 @@ fn an_interrupted_run_leaves_the_last_moment_and_other_moments_are_named() {
     assert_eq!(records(), (vec![Some(1), Some(1)], json!([])));
 
     run(&cluster, "backup", &dir, &["--topic", "a"]).expect_code(0);
-    assert_eq!(records(), (vec![Some(2), Some(1)], json!(["b"])));
+    assert_eq!(records(), (vec![Some(2), Some(1)], json!(["b", "plain"])));
     run(&cluster, "restore", &dir, &["--dry-run"]).expect_says(&["only in part: b"]);
     run(&cluster, "backup", &dir, &["--node", "n1"]).expect_code(0);
     assert_eq!(records().1, json!(["a", "b"]));
@@ -145,5 +145,31 @@ fn a_reader_at_a_cut_fails_if_compaction_has_overtaken_it() {
     assert_eq!(code(runtime.block_on(first())), Ok(()));
     dlog(&cluster, "topic compact t --wait").ok();
     assert_eq!(code(runtime.block_on(first())), Err(dlog_client::ErrorCode::UnsafeRefused));
+    cluster.finish();
+}
+
+#[test]
+fn a_topic_is_named_if_a_later_transaction_or_an_unseen_group_may_not_fit_it() {
+    let turn = Turn::take("backup-unfit");
+    let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
+    let dir = turn.dir().join("backup");
+    let login = turn.dir().join("reader.login");
+    dlog(&cluster, "user create reader --read a --save").args([&login]).ok();
+    dlog(&cluster, "topic create a b").ok();
+    let named_after = |flags: &[&str]| {
+        run(&cluster, "backup", &dir, flags).expect_code(0);
+        check(&cluster, &dir)["without_common_cut"].take()
+    };
+    cluster.produce_numbers("a", 0..1);
+    read(&cluster, "a --group billing");
+    assert_eq!(named_after(&[]), json!([]));
+    assert_eq!(named_after(&["--login", &login.display().to_string()]), json!(["a"]));
+    assert_eq!(named_after(&[]), json!([]));
+
+    let mut writer = Writer::new(&cluster, "w");
+    let mut open = writer.open("a", 0, &["debit"]);
+    open.send("b", 0, &["credit"]);
+    open.commit();
+    assert_eq!(named_after(&["--topic", "a"]), json!(["b"]));
     cluster.finish();
 }

@@ -174,3 +174,24 @@ mod slow {
         [source, target].into_iter().for_each(Cluster::finish);
     }
 }
+
+#[test]
+fn a_group_that_has_lost_records_gets_an_error_and_one_before_a_marker_does_not() {
+    let turn = Turn::take("restore-lost");
+    let (source, target, dir) = start(&turn);
+    source.create_topic("t", 1, &[]);
+    source.produce_numbers("t --transaction", 0..3);
+    for (group, offset) in [("behind", 2), ("done", 3)] {
+        dlog(&source, &format!("group seek {group} --topic t --to {offset} --yes")).ok();
+    }
+    source.produce_numbers("t", 3..4);
+    dlog(&source, "topic trim t --to 4 --yes").ok();
+    run(&source, "backup", &dir, &[]).expect_code(0);
+    run(&target, "restore", &dir, &[]).expect_code(0);
+    for cluster in [source, target] {
+        let behind = dlog(&cluster, "consume t --group behind").run();
+        behind.expect_code(1).expect_says(&["offset_out_of_range"]);
+        assert_eq!(read(&cluster, "t --group done"), "0:3");
+        cluster.finish();
+    }
+}

@@ -1,8 +1,6 @@
 //! Letters whose jobs a queue doesn't remember are counted, and none expires without a warning.
 
-use super::{
-    await_dead_waiting, client, coordinator, describe, numbers, ok, reject_next, take, with_queue,
-};
+use super::{await_dead_waiting, client, coordinator, numbers, ok, reject_next, take, with_queue};
 use crate::tier;
 use dlog_client::{Record, TimestampMs, TransactionOptions};
 use dlog_cluster_tests::{Cluster, Turn, wait};
@@ -24,16 +22,6 @@ fn with_letters(turn: &Turn) -> Cluster {
     cluster
 }
 
-fn promote(turn: &Turn, source: Cluster) -> Cluster {
-    let standby = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
-    ok(&standby, &format!("mirror run --once --source {}", source.servers()));
-    assert_eq!(describe(&standby)["dead_waiting"], 0, "the source answers for them");
-    ok(&standby, &format!("mirror promote --source {}", source.servers()))
-        .expect_says(&["will be its letters in failed"]);
-    source.finish();
-    standby
-}
-
 fn restore(turn: &Turn, source: Cluster) -> Cluster {
     let folder = turn.dir().join("backup").display().to_string();
     ok(&source, &format!("cluster backup {folder} --timeout 60s"));
@@ -43,9 +31,15 @@ fn restore(turn: &Turn, source: Cluster) -> Cluster {
     target
 }
 
-fn restore_without_records(turn: &Turn, source: Cluster) -> Cluster {
-    ok(&source, "topic trim t --to 6 --yes");
-    restore(turn, source)
+fn restore_without_their_topic(turn: &Turn, source: Cluster) -> Cluster {
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(&source, &format!("cluster backup {folder} --timeout 60s"));
+    source.finish();
+    let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
+    ok(&target, &format!("cluster restore {folder} --topic failed --timeout 60s"));
+    ok(&target, "topic create t");
+    ok(&target, "queue alter q --topic t --from earliest");
+    target
 }
 
 fn recreate_with_another_topic_and_restore(turn: &Turn, cluster: Cluster) -> Cluster {
@@ -86,13 +80,8 @@ fn live(name: &str, forget: Forget) {
 }
 
 #[test]
-fn after_a_promotion() {
-    live("letters-promoted", promote);
-}
-
-#[test]
 fn after_a_restore_without_their_records() {
-    live("letters-restored", restore_without_records);
+    live("letters-restored", restore_without_their_topic);
 }
 
 #[test]

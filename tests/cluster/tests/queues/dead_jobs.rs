@@ -21,7 +21,6 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
     let mut cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 1, &[]);
     cluster.produce_numbers("t", 0..9);
-    // The restored records get other offsets.
     ok(&cluster, "topic trim t --to 1 --yes");
     ok(&cluster, "queue create q --topic t --lock 1h --timeout 60s");
     let jobs = take(&cluster, "-n 7 --timeout 60s");
@@ -59,7 +58,7 @@ fn are_kept_over_a_failover_and_a_restore_and_come_again_by_one_command() {
 
     let target = Cluster::start_in(&turn.dir().join("target"), 1, &[]);
     ok(&target, &format!("cluster restore {folder}"));
-    assert_eq!(listed(&target, "dead"), [0, 1, 4]);
+    assert_eq!(listed(&target, "dead"), [1, 2, 5]);
     ok(&target, "queue retry q --dead");
     assert_eq!(numbers(&take(&target, "-n 9")), [1, 2, 5, 8]);
     target.finish();

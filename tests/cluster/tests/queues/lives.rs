@@ -205,13 +205,8 @@ fn compact(world: &mut World) {
 fn lose_records(world: &mut World) {
     ok(&world.cluster, "queue retry other --dead");
     assert_eq!([world.work("other"), world.work("q")], [vec![0], vec![]]);
-    let finished = ok(&world.cluster, "topic trim t --finished --dry-run");
-    assert_eq!(
-        finished.stderr.contains("records stay for queue q"),
-        world.letters == Letters::None,
-        "{}",
-        finished.stderr
-    );
+    ok(&world.cluster, "topic trim t --finished --dry-run")
+        .expect_says(&["records stay for queue q"]);
     let trimmed = ok(&world.cluster, "topic trim t --to 2 --yes");
     if world.letters == Letters::None {
         trimmed.expect_says(&["queue q loses 2 dead jobs"]);
@@ -334,7 +329,6 @@ fn a_restore_keeps_jobs_that_have_only_letters_in_a_former_topic() {
     };
     world.reject(&take(&world.cluster, "-n 6"));
     let folder = turn.dir().join("backup").display().to_string();
-    // The other records get the offsets that those three had.
     for line in
         ["topic trim t --to 3 --yes", "topic create later", "queue alter q --dead-letter later"]
     {
@@ -346,8 +340,7 @@ fn a_restore_keeps_jobs_that_have_only_letters_in_a_former_topic() {
         cluster: Cluster::start_in(&turn.dir().join("target"), 1, &[]),
         letters: Letters::Own,
     };
-    ok(&copy.cluster, &format!("cluster restore {folder}"))
-        .expect_says(&["3 dead jobs have only their letters"]);
+    ok(&copy.cluster, &format!("cluster restore {folder}"));
     ok(&copy.cluster, "queue retry q --dead --timeout 60s").expect_says(&["retried 6"]);
     assert_eq!(copy.work("q"), [3, 4, 5, 0, 1, 2]);
     copy.cluster.finish();

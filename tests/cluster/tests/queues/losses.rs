@@ -86,7 +86,7 @@ fn a_trim_of_finished_records_keeps_what_any_reader_needs() {
     ok(&cluster, "queue alter q --dead-letter failed");
     ok(&cluster, &format!("queue reject q {}", receipts(&jobs[7..])));
     await_counts(&cluster, &[("dead", 3)]);
-    trim("t", &[": 2 records"]);
+    trim("t", &["records stay for queue q", "nothing was changed"]);
     ok(&cluster, "consume failed --group g");
     trim("failed", &["records stay for the dead jobs of queue q", "nothing was changed"]);
     ok(&cluster, "queue retry q --dead --timeout 60s");

@@ -174,3 +174,47 @@ fn a_backup_beside_a_worker_misses_no_job_and_repeats_none_that_was_finished_bef
     }
     target.finish();
 }
+
+/// Backs the source up, and restores that into the standby.
+fn follow(turn: &Turn, source: &Cluster, standby: &Cluster) -> String {
+    let folder = turn.dir().join("backup").display().to_string();
+    ok(source, &format!("cluster backup {folder}"));
+    ok(standby, &format!("cluster restore {folder} --standby")).stderr
+}
+
+#[test]
+fn a_standby_follows_a_seek_back() {
+    let turn = Turn::take("queue-standby-seek");
+    let source = with_queue(&turn, 5, "--lock 1h");
+    let standby = Cluster::start_in(&turn.dir().join("standby"), 1, &[]);
+    let jobs = take(&source, "-n 5");
+    ok(&source, &format!("queue accept q {}", receipts(&jobs[..4])));
+    ok(&source, &format!("queue reject q {}", receipts(&jobs[4..])));
+    follow(&turn, &source, &standby);
+    ok(&source, "queue seek q --topic t --to 2 --yes");
+    follow(&turn, &source, &standby);
+    assert_eq!(offsets(&standby, "dead"), [].into());
+    assert_eq!(numbers(&take(&standby, "-n 9")), [2, 3, 4]);
+    [source, standby].into_iter().for_each(Cluster::finish);
+}
+
+#[test]
+fn dead_jobs_that_the_source_has_finished_or_discarded_leave_a_standby_that_has_a_worker() {
+    for (name, letters) in [("standby-dead", ""), ("standby-letters", "failed")] {
+        let turn = Turn::take(name);
+        let source = with_queue(&turn, 5, &format!("--lock 1h --dead-letter={letters}"));
+        let standby = Cluster::start_in(&turn.dir().join("standby"), 1, &[]);
+        super::reject_next(&source, "q", 3);
+        follow(&turn, &source, &standby);
+        ok(&standby, &format!("queue accept q {}", receipts(&take(&standby, "-n 1"))));
+        ok(&source, "queue retry q --job t:0:0");
+        ok(&source, "queue discard q --job t:0:1 --yes");
+        ok(&source, &format!("queue accept q {}", receipts(&take(&source, "-n 2"))));
+        super::reject_next(&source, "q", 1);
+        let said = follow(&turn, &source, &standby);
+        assert!(!said.contains("warning"), "{said}");
+        ok(&standby, "queue retry q --dead --timeout 60s").expect_says(&["retried 2"]);
+        assert_eq!(numbers(&take(&standby, "-n 9")), [2, 4]);
+        [source, standby].into_iter().for_each(Cluster::finish);
+    }
+}

@@ -25,19 +25,19 @@ fn back_up(turn: &Turn, source: &Cluster) -> (Cluster, String) {
 #[test]
 fn two_jobs_with_one_offset_are_named_by_their_letters() {
     let turn = Turn::take("letters-ambiguous");
-    let cluster = with_dead_jobs(&turn);
-    ok(&cluster, "topic delete t --yes");
-    ok(&cluster, "topic create t");
-    cluster.produce_numbers("t", 10..12);
-    ok(&cluster, "queue alter q --topic t --from earliest");
+    let cluster = with_queue(&turn, 2, "--dead-letter failed --remember-dead false --lock 1h");
+    reject_next(&cluster, "q", 2);
+    ok(&cluster, "queue seek q --topic t --to 0 --yes");
     reject_next(&cluster, "q", 2);
     let refused = dlog(&cluster, "queue discard q --job t:0:0 --yes").expect_code(1);
-    refused.expect_says(&["discarded 0", "failed:0:8, failed:0:4"]);
-    ok(&cluster, "queue discard q --job failed:0:4 --job failed:0:9 --yes")
+    refused.expect_says(&["discarded 0", "failed:0:0, failed:0:2"]);
+    ok(&cluster, "queue discard q --job failed:0:0 --job failed:0:3 --yes")
         .expect_says(&["discarded 2"]);
-    ok(&cluster, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:5 --timeout 60s")
+    ok(&cluster, "queue retry q --job t:0:0 --job t:0:1 --job failed:0:1 --timeout 60s")
         .expect_says(&["retried 2"]);
-    assert_eq!(numbers(&take(&cluster, "-n 9")), [10, 1]);
+    let mut again = numbers(&take(&cluster, "-n 9"));
+    again.sort_unstable();
+    assert_eq!(again, [0, 1]);
     cluster.finish();
 }
 

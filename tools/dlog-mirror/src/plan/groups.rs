@@ -86,15 +86,15 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         let next = "stop them, and run `dlog mirror promote` again";
         plan.find(Finding::new("group_at_source", Severity::Warning, detail, next).of_group(name));
     }
+    // The jobs of a source that is dlog are copied. A promotion finds out whether that works.
+    let copies_jobs =
+        facts.has_dlog_as_source() && (options.purpose != Purpose::Promote || options.dry_run);
     // These change with every job, so a running mirror doesn't print them.
     if options.purpose != Purpose::Run {
-        // The jobs of a source that is dlog are copied. A promotion finds out whether that works.
-        let copies_jobs =
-            facts.has_dlog_as_source() && (options.purpose != Purpose::Promote || options.dry_run);
         let holds = |finding: &Finding| !copies_jobs || finding.code != "jobs_redelivered";
         plan.verdict.findings.extend(differences(group).filter(holds));
     }
-    if options.purpose == Purpose::Promote {
+    if options.purpose == Purpose::Promote && !copies_jobs {
         plan.verdict.findings.extend(dead_jobs(group));
     }
 }

@@ -98,6 +98,9 @@ pub struct TopicFile {
     /// Each partition's log start at the newest backup; empty if version 0.2 made that.
     #[serde(default)]
     pub log_starts: Vec<u64>,
+    /// How many offsets right below a log start had no record that a reader gets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hidden_below_start: BTreeMap<u32, u64>,
     /// Each partition's `tombstones_below` when its first record was saved; missing ones are 0. No
     /// saved record belongs to a key that a tombstone below it has deleted.
     #[serde(default)]
@@ -161,6 +164,12 @@ impl TopicFile {
     pub fn log_start(&self, partition: u32) -> u64 {
         let at = partition as usize;
         self.log_starts.get(at).copied().unwrap_or(self.partitions[at].first_offset)
+    }
+
+    /// A reader before this offset had lost records at the newest backup.
+    pub fn lost_below(&self, partition: u32) -> u64 {
+        let hidden = self.hidden_below_start.get(&partition).copied().unwrap_or(0);
+        self.log_start(partition).saturating_sub(hidden)
     }
 
     /// The offset up to which a partition's main file is complete.
@@ -514,6 +523,7 @@ mod tests {
             backed_up_at: None,
             partitions,
             log_starts: vec![4],
+            hidden_below_start: [(0, 1)].into(),
             tombstones_below: vec![2],
             read_to: [(0, 6)].into(),
             open_transactions: vec![PassedTransaction { partition: 0, producer_id: 1, from: 4 }],

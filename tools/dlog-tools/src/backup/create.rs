@@ -117,7 +117,8 @@ impl Backup {
         if !results.failed.is_empty() {
             let failed = selection::list(&results.failed);
             let error = anyhow!(
-                "topics that aren't backed up: {failed}; run the same command again to retry"
+                "topics that aren't backed up: {failed}; remove the causes above, and run the same \
+                 command again"
             );
             return Err(if results.lacks_leader { self.with_way_out(error).await } else { error });
         }

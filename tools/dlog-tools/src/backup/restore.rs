@@ -151,10 +151,13 @@ impl Restore {
             let complete = self.execute(&plans, &survey.groups, &ids, &mut survey.damaged).await?;
             outcomes = committed_offsets::restore(&admin, moves, &complete).await?;
             let moved = queues + outcomes.iter().filter(|(_, it)| *it == Outcome::Moved).count();
+            let what = if self.args.standby {
+                "queues whose jobs"
+            } else {
+                "consumer groups whose committed offsets"
+            };
             if moved > 0 {
-                out::note(format!(
-                    "consumer groups whose committed offsets were restored: {moved}"
-                ));
+                out::note(format!("{what} were restored: {moved}"));
             }
         }
         users::restore(&self.client, std::mem::take(&mut survey.users), self.args.dry_run).await?;
@@ -418,7 +421,15 @@ impl Restore {
             (0..).zip(&plan.partitions).filter(|(_, it)| it.there.start < it.saved.offsets.start);
         let starts =
             BTreeMap::from_iter(later.map(|(at, it)| (at, Offset(it.saved.offsets.start))));
-        if !starts.is_empty() {
+        let lost_below = |(at, start): (&u32, &Offset)| {
+            let lost = Offset(plan.topic.lost_below(*at)).min(*start);
+            (lost > Offset::ZERO).then_some((*at, lost))
+        };
+        let losses = BTreeMap::from_iter(starts.iter().filter_map(lost_below));
+        if !losses.is_empty() {
+            admin.trim_lost(&plan.name, &losses).await?;
+        }
+        if starts != losses {
             admin.trim(&plan.name, &starts).await?;
         }
         let config = plan.final_settings().into_iter().chain(tiering).collect();

@@ -53,15 +53,39 @@ impl Ledger {
         })
     }
 
-    /// Finishes the jobs that wait or are locked, whoever has touched them. Returns whether there
-    /// were any.
+    /// Finishes the jobs that wait, are locked or are dead, whoever has touched them. Returns
+    /// whether there were any.
     fn restore_final(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> bool {
-        let runs = self.runs.within(offsets).filter(|(_, it)| !matches!(it.state, State::Dying(_)));
+        let runs = self.runs.within(offsets.clone());
+        let runs = runs.filter(|(_, it)| !matches!(it.state, State::Dying(_)));
         let parts = Vec::from_iter(runs.map(|(part, _)| part));
+        let dead = Vec::from_iter(self.dead.within(offsets));
         for part in &parts {
             self.finish(step, part.clone());
         }
-        !parts.is_empty()
+        for part in &dead {
+            self.dead.remove(step, part.clone());
+            self.hurried.remove(step, part.clone());
+        }
+        !parts.is_empty() || !dead.is_empty()
+    }
+
+    /// Follows a seek back of the original, as far as no worker or operator has come. Returns
+    /// whether that has changed anything.
+    fn rewind(&mut self, step: &mut Step<'_>, next: u64) -> bool {
+        let next = next.max(self.marks.restored_from.unwrap_or(self.marks.next));
+        let offsets = next..self.marks.next;
+        if offsets.is_empty() {
+            return false;
+        }
+        // `next` falls first, so that a prefix of this step loses no job.
+        self.marks.next = next;
+        self.save_marks(step);
+        self.overwrite(step, offsets.clone(), None);
+        self.hurried.remove(step, offsets.clone());
+        let revived = self.dead.remove(step, offsets);
+        self.count_revived(revived);
+        true
     }
 
     /// Takes the part of a range that no worker or operator has reached, and finishes the new jobs
@@ -69,6 +93,9 @@ impl Ledger {
     pub(in crate::queue) fn restore(&mut self, step: &mut Step<'_>, saved: Saved) -> bool {
         if saved.state == SavedState::Final {
             return self.restore_final(step, saved.span.offsets());
+        }
+        if saved.state == SavedState::Rewound && saved.span.end < self.marks.next {
+            return self.rewind(step, saved.span.end);
         }
         let from = self.marks.restored_from.unwrap_or(self.marks.next);
         let offsets = saved.span.first.max(from)..saved.span.end;
@@ -99,7 +126,7 @@ impl Ledger {
                 self.restore_dead(step, offsets.clone());
                 None
             }
-            SavedState::Finished | SavedState::Final | SavedState::New => {
+            SavedState::Finished | SavedState::Final | SavedState::New | SavedState::Rewound => {
                 self.dead.remove(step, offsets.clone());
                 None
             }

@@ -50,7 +50,8 @@ pub async fn trim_partition(
         context.leading_replica(partition.log)?
     };
     replica.leader_progress(Instant::now() + TIMEOUT).await?;
-    let log_start = begin(context, caller, &replica, request.to.map(Offset))?.log_start().await?;
+    let trimming = begin(context, caller, &replica, request.to.map(Offset), request.is_loss)?;
+    let log_start = trimming.log_start().await?;
     Ok(TrimPartitionResponse { log_start: log_start.0 })
 }
 
@@ -64,7 +65,7 @@ pub struct Trimming {
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
 /// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`]
-/// first.
+/// first. With `is_loss`, no reader before `to` may go on, even if it would have seen no record.
 ///
 /// # Errors
 /// `unsafe_refused` for a table or a protected topic.
@@ -73,6 +74,7 @@ pub fn begin(
     caller: &Caller,
     replica: &Arc<ReplicaHandle>,
     to: Option<Offset>,
+    is_loss: bool,
 ) -> Result<Trimming, ErrorDetail> {
     check(&context.catalogue(), replica.log)?;
     let to = to.unwrap_or_else(|| replica.progress().last_stable());
@@ -84,7 +86,11 @@ pub fn begin(
     let handle = Arc::clone(replica);
     let replicas = Arc::clone(&context.replicas);
     tokio::spawn(async move {
-        let to = PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
+        let to = if is_loss {
+            to.into()
+        } else {
+            PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await
+        };
         match replicas.confirm(to, |catalogue| check(catalogue, handle.log)).await {
             Ok(to) => {
                 _ = handle.inbox.send(ShardMessage::MoveLogStart {

@@ -151,7 +151,7 @@ fn to_message(catalogue: &Catalogue, saved: Saved) -> v1::SavedJobs {
         }
         SavedState::Dead => v1::SavedState::Dead,
         SavedState::Finished | SavedState::Final => v1::SavedState::Finished,
-        SavedState::New => v1::SavedState::New,
+        SavedState::New | SavedState::Rewound => v1::SavedState::New,
     };
     message.set_state(state);
     message
@@ -185,6 +185,7 @@ fn from_message(catalogue: &Catalogue, saved: v1::SavedJobs) -> Result<Saved, Er
         v1::SavedState::Dead => SavedState::Dead,
         v1::SavedState::Finished if saved.is_final => SavedState::Final,
         v1::SavedState::Finished => SavedState::Finished,
+        v1::SavedState::New if saved.is_final => SavedState::Rewound,
         v1::SavedState::New => SavedState::New,
         _ => return Err(invalid_argument("the state of saved jobs is missing or unknown")),
     };

@@ -39,7 +39,8 @@ pub fn grpc(cluster: &Cluster) {
             .await
             .expect_err("held back");
         assert!(failed.message().contains("open transaction"), "{failed}");
-        let trim = TrimPartitionRequest { topic: wire::topic("t"), partition: 0, to: Some(21) };
+        let trim =
+            TrimPartitionRequest { topic: wire::topic("t"), to: Some(21), ..Default::default() };
         let refused = wire::admin(&address)
             .await
             .trim_partition(trim)

@@ -64,6 +64,9 @@ pub struct CommittedOffset {
     /// fields instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jobs: Option<JobsFile>,
+    /// Whether its topic was saved again by a login that didn't see its group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_older: bool,
 }
 
 impl CommittedOffset {
@@ -293,6 +296,7 @@ fn merged(
     if are_all {
         merged.values_mut().for_each(|positions| positions.retain(is_other));
     }
+    merged.values_mut().flatten().filter(|at| !is_other(at)).for_each(|at| at.is_older = true);
     let with_id = |at: &CommittedOffset| {
         Some(CommittedOffset { topic_id: Some(*ids.get(at.topic.as_str())?), ..at.clone() })
     };
@@ -340,8 +344,8 @@ mod tests {
         let known = vec![of("b", &[old("t"), old("u")]), of("unlisted", &[old("t")])];
         let now = [of("b", &[new("t"), new("u")]), of("a", &[new("t")]), of("c", &[new("u")])];
         let (ids, saved) = ([("t", 7)].into(), at("t", Some(7), 5));
-        let expected =
-            [of("a", std::slice::from_ref(&saved)), of("b", &[old("u"), saved]), known[1].clone()];
+        let unseen = of("unlisted", &[CommittedOffset { is_older: true, ..old("t") }]);
+        let expected = [of("a", std::slice::from_ref(&saved)), of("b", &[old("u"), saved]), unseen];
         assert_eq!(merged(known.clone(), &now, true, &ids), expected[..2]);
         assert_eq!(merged(known, &now, false, &ids), expected);
     }

@@ -212,7 +212,8 @@ impl JobsFile {
             })
         };
         let new = JobRange { first: self.next, end: self.next, ..place.clone() };
-        let new = message!(SavedJobs { jobs: Some(new), state: SavedState::New.into() });
+        let new =
+            message!(SavedJobs { jobs: Some(new), state: SavedState::New.into(), is_final: true });
         self.ranges.into_iter().map(message).chain([new]).collect()
     }
 }

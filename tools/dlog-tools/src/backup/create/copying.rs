@@ -57,6 +57,7 @@ pub struct PartitionResult {
     /// See [`PartitionBackup::read_to`].
     pub read_to: Option<u64>,
     pub log_start: u64,
+    pub hidden_below_start: u64,
     pub tombstones_below: u64,
     /// What a survivor couldn't give.
     pub missing: Vec<Missing>,
@@ -118,6 +119,7 @@ impl PartitionBackup {
             is_held_back: self.origin.is_held_back,
             read_to: self.read_to.filter(|read_to| *read_to > file.has.next_offset),
             log_start: marks.log_start,
+            hidden_below_start: marks.hidden_below_start,
             tombstones_below: self.tombstones_below,
             missing,
             gaps: gaps::after_copy(self.gaps, &self.origin, progress, skipped),

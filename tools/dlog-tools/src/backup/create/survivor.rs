@@ -379,15 +379,12 @@ mod tests {
     #[test]
     fn the_later_commit_wins_even_if_it_went_back() {
         let saved = |partition, topic_id, committed_ms| CommittedOffset {
-            finished: None,
-            dead: Vec::new(),
-            jobs: None,
             topic: "t".into(),
             topic_id,
             partition,
             offset: 50,
-            metadata: String::new(),
             committed_ms,
+            ..CommittedOffset::default()
         };
         let local = |partition, topic_id| LocalPosition {
             group: "g".into(),

@@ -167,6 +167,9 @@ impl TopicBackup<'_> {
             |one: &PartitionResult| known?.log_starts.get(one.has.partition as usize).copied();
         topic.log_starts =
             copied.iter().map(|one| one.log_start.max(noted(one).unwrap_or(0))).collect();
+        let with_hidden = copied.iter().filter(|one| one.hidden_below_start > 0);
+        topic.hidden_below_start =
+            with_hidden.map(|one| (one.has.partition, one.hidden_below_start)).collect();
         topic.partitions = copied.iter().map(|one| one.has).collect();
         topic.gaps = copied.iter().flat_map(|one| one.gaps.iter().cloned()).collect();
         topic.tails =

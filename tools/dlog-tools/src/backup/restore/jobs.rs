@@ -94,8 +94,8 @@ impl<'a> Starts<'a> {
                 let lettered = self.lettered.iter().filter(is_here).map(|it| it.first..it.end);
                 messages = jobs.final_messages(&place, lettered.collect());
             }
-            // A queue that has come further, perhaps by a later backup, takes only those.
-            if own_next <= Some(jobs.next) {
+            // A queue that a later backup has brought further takes only those.
+            if own_next <= Some(jobs.next) || !plan.is_past_backup(at.partition) {
                 messages.splice(..0, jobs.into_messages(&place));
             }
             if !messages.is_empty() {

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 const START_OVER: &str =
     "to get exactly the backup's, delete the queue, and restore all its topics together";
 
-/// A queue that has remembered or settled letters keeps its own knowledge.
+/// A queue that has remembered or settled letters learns only which letters are settled, which is
+/// for good, and the jobs of those that the cluster hasn't had yet.
 pub async fn restore(
     admin: &Admin,
     queue: &str,
@@ -25,26 +26,45 @@ pub async fn restore(
         return Ok(());
     }
     match admin.list_letters(queue, None).await {
-        Ok(known) if !known.has_history => {}
-        Ok(_)
-            if file
-                .topics()
-                .iter()
-                .any(|topic| plans.get(topic).is_some_and(|plan| !plan.is_original)) =>
-        {
-            out::note(format!(
-                "warning: queue {} keeps its own dead jobs, and takes added letters for further \
-                 ones; {START_OVER}",
-                escape(queue)
-            ));
-            return Ok(());
+        Ok(known) if !known.has_history => add(admin, queue, file, plans, has_existed).await,
+        Ok(_) => update(admin, queue, file, plans).await,
+        Err(error) if matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
+            Ok(())
         }
-        Err(error) if !matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
-            return Err(error.into());
-        }
-        _ => return Ok(()),
+        Err(error) => Err(error.into()),
     }
-    add(admin, queue, file, plans, has_existed).await
+}
+
+async fn update(
+    admin: &Admin,
+    queue: &str,
+    file: &LettersFile,
+    plans: &Plans<'_>,
+) -> anyhow::Result<()> {
+    let plan_of = |it: &Offsets| plans.get(it.topic.as_str()).filter(|plan| !plan.is_original);
+    let count_there = |it: &Offsets| {
+        let end = plan_of(it).map_or(it.end, |plan| plan.end_there(it.partition));
+        end.clamp(it.first, it.end) - it.first
+    };
+    let without = |count: u64, it: &Offsets| Offsets { first: it.first + count, ..it.clone() };
+    let new_pair =
+        |pair: &[Offsets; 2]| pair.each_ref().map(|it| without(count_there(&pair[0]), it));
+    let news = LettersFile {
+        remembered: file.remembered.iter().map(new_pair).collect(),
+        unremembered: file.unremembered.iter().map(|it| without(count_there(it), it)).collect(),
+        settled: file.settled.iter().filter(|it| plan_of(it).is_some()).cloned().collect(),
+    };
+    add(admin, queue, &news, plans, false).await?;
+
+    let count_remembered = |file: &LettersFile| {
+        let letters = file.remembered.iter().map(|[letters, _]| letters);
+        letters.filter(|it| plan_of(it).is_some()).map(|it| it.end - it.first).sum::<u64>()
+    };
+    if count_remembered(&LettersFile::read(admin, queue).await?) != count_remembered(file) {
+        let name = escape(queue);
+        out::note(format!("warning: queue {name} keeps its own dead jobs; {START_OVER}"));
+    }
+    Ok(())
 }
 
 /// Adds what a file says to what the queue knows of its letters.

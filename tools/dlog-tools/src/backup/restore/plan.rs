@@ -65,6 +65,16 @@ impl TopicPlan {
         self.missing_records() + self.deleted_left_out == self.topic.records()
     }
 
+    /// Where a partition ends in the cluster.
+    pub fn end_there(&self, partition: u32) -> u64 {
+        self.partitions.get(partition as usize).map_or(0, |it| it.there.end)
+    }
+
+    /// Whether a partition of the cluster has come further than the backup.
+    pub fn is_past_backup(&self, partition: u32) -> bool {
+        Some(self.end_there(partition)) > self.topic.end(partition)
+    }
+
     /// Leaves out what follows damage in one of its files.
     pub fn end_at(&mut self, archive: &Archive, Damage { path, intact, .. }: &Damage) {
         let Extent { partition, next_offset, .. } = *intact;

@@ -73,8 +73,8 @@ pub fn warn(plans: &[TopicPlan]) {
 pub fn warn_of_gaps(survey: &Inventory) {
     if !survey.without_common_cut.is_empty() {
         out::note(format!(
-            "warning: these topics weren't saved at one moment with the others, so transactions \
-             may be there only in part: {}",
+            "warning: these topics weren't saved at one moment with the others and their groups, so \
+             groups may be behind, and transactions may be there only in part: {}",
             selection::list(&survey.without_common_cut)
         ));
     }

@@ -34,7 +34,8 @@ pub struct Inventory {
     pub survivors: BTreeSet<String>,
     /// What survivors couldn't give.
     pub may_be_missing: Vec<Missing>,
-    /// The topics whose transactions may be torn, because they don't end at the newest cut.
+    /// The topics whose transactions may be torn, because they or their groups are older than
+    /// the newest cut.
     pub without_common_cut: Vec<String>,
 }
 
@@ -73,18 +74,22 @@ impl Inventory {
         Ok(survey)
     }
 
-    /// A topic without transactions counts if a transaction may have committed its offsets.
+    /// An older topic counts even if it has no transaction. One may have written to it since, or
+    /// committed its offsets.
     fn find_torn(&self, archive: &Archive) -> Vec<String> {
         let newest = self.topics.iter().filter_map(|topic| topic.cut).max();
-        let (common, others): (Vec<_>, Vec<_>) =
-            self.topics.iter().partition(|topic| newest.is_some() && topic.cut == newest);
-        let groups = self.groups.iter().filter(|group| group.queue.is_none());
-        let read = BTreeSet::from_iter(groups.flat_map(|it| &it.positions).map(|at| &at.topic));
-        let has_outputs = LazyCell::new(|| common.iter().any(|it| has_transactions(archive, it)));
+        let is_newest = |topic: &TopicFile| newest.is_some() && topic.cut == newest;
+        let has_newer_transactions = LazyCell::new(|| {
+            self.topics.iter().any(|topic| is_newest(topic) && has_transactions(archive, topic))
+        });
+        let older = self.groups.iter().flat_map(|it| &it.positions).filter(|at| at.is_older);
+        let with_older_offsets = BTreeSet::from_iter(older.map(|at| &at.topic));
         let may_be_torn = |topic: &&TopicFile| {
-            has_transactions(archive, topic) || (read.contains(&topic.name) && *has_outputs)
+            with_older_offsets.contains(&topic.name)
+                || !is_newest(topic)
+                    && (has_transactions(archive, topic) || *has_newer_transactions)
         };
-        others.into_iter().filter(may_be_torn).map(|topic| topic.name.clone()).collect()
+        self.topics.iter().filter(may_be_torn).map(|topic| topic.name.clone()).collect()
     }
 
     /// The content of a file; `None` if it is damaged, which is noted.
