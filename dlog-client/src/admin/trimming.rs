@@ -32,8 +32,8 @@ impl Admin {
         self.trim_partitions(name, to, false).await
     }
 
-    /// As [`Admin::trim`], for a copy whose original has deleted records right below these offsets.
-    /// A reader before them gets an error, although the copy has had no record there.
+    /// As [`Admin::trim`], for a copy. Where it has no record below the offset, the original has
+    /// deleted them, so a reader before the offset gets an error.
     ///
     /// # Errors
     /// Those of [`Admin::trim`].

@@ -73,6 +73,8 @@ pub enum Step {
     Trim {
         topic: String,
         starts: BTreeMap<u32, u64>,
+        /// Whether these copies begin at 0, so that they may never have had the deleted records.
+        is_first: bool,
     },
     Commit {
         group: String,

@@ -153,16 +153,13 @@ impl Mirror {
                 _ = admin.add_partitions(topic, *partitions, dry_run).await?
             }
             Step::Trim { .. } | Step::Commit { .. } if dry_run => {}
-            Step::Trim { topic, starts } => {
-                admin
-                    .trim(
-                        topic,
-                        &starts
-                            .iter()
-                            .map(|(partition, start)| (*partition, Offset(*start)))
-                            .collect(),
-                    )
-                    .await?;
+            Step::Trim { topic, starts, is_first } => {
+                let starts = starts.iter().map(|(at, start)| (*at, Offset(*start))).collect();
+                if *is_first {
+                    admin.trim_lost(topic, &starts).await?;
+                } else {
+                    admin.trim(topic, &starts).await?;
+                }
             }
             Step::Commit { group, positions, queue } => {
                 match self.commit(facts, group, positions, queue.as_ref()).await {

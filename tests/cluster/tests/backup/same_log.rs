@@ -195,3 +195,19 @@ fn a_group_that_has_lost_records_gets_an_error_and_one_before_a_marker_does_not(
         cluster.finish();
     }
 }
+
+#[test]
+fn a_group_that_has_lost_records_gets_an_error_from_a_promoted_mirror_too() {
+    let turn = Turn::take("mirror-lost");
+    let (source, target, _) = start(&turn);
+    source.create_topic("t", 1, &[]);
+    source.produce_numbers("t", 0..5);
+    read(&source, "t --group behind -n 2");
+    dlog(&source, "topic trim t --to 4 --yes").ok();
+    for verb in ["run --once", "promote"] {
+        dlog(&target, &format!("mirror {verb} --source {}", source.servers())).ok();
+    }
+    let behind = dlog(&target, "consume t --group behind").run();
+    behind.expect_code(1).expect_says(&["offset_out_of_range"]);
+    [source, target].into_iter().for_each(Cluster::finish);
+}

@@ -81,6 +81,7 @@ pub fn save(saved: &mut Partition, partition: &Partition) {
     saved.rows.extend(partition.from(next));
     saved.sealed.clone_from(&partition.sealed);
     saved.committed.clone_from(&partition.committed);
+    saved.log_start = partition.log_start;
 }
 
 /// The second cluster, which is started when it is first needed.
@@ -176,7 +177,9 @@ pub fn restore_renamed(life: &mut Life, folder: &Path, saved: &Topic) {
 /// The offsets that the backup has no record for are hidden.
 fn as_restored(saved: &Topic) -> Topic {
     let with_gaps = |saved: &Partition| {
-        let mut restored = Partition { sealed: saved.sealed.clone(), ..Partition::default() };
+        let log_start = saved.rows.first().map_or(0, |first| first.offset.min(saved.log_start));
+        let mut restored =
+            Partition { sealed: saved.sealed.clone(), log_start, ..Partition::default() };
         for row in &saved.rows {
             restored.hidden.extend(restored.end()..row.offset);
             let offsets = restored.end()..=row.offset;

@@ -11,7 +11,7 @@ use std::ops::Range;
 
 /// `may_trim` says that the source is known to decide the retention, unless an operator does.
 pub fn plan(facts: &Facts, topic: &Topic, options: &Options, may_trim: bool, plan: &mut Plan) {
-    let mut starts = BTreeMap::new();
+    let mut starts = BTreeMap::<bool, BTreeMap<u32, u64>>::new();
     let mut unknown = Vec::new();
     for (number, partition) in topic.copied_partitions().iter().enumerate() {
         let is_checked = partition.task.history == History::Same;
@@ -22,7 +22,7 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, may_trim: bool, pla
         let Some((source, copy)) = both else { continue };
         let start = source.log_start.min(copy.end);
         if start > copy.start && is_checked {
-            starts.insert(number as u32, start);
+            starts.entry(copy.start == 0).or_default().insert(number as u32, start);
         }
         let findings = [
             missing(facts, topic, number, options),
@@ -31,8 +31,9 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, may_trim: bool, pla
         ];
         findings.into_iter().flatten().for_each(|finding| plan.find(finding));
     }
-    if !starts.is_empty() && may_trim && !topic.has_own_retention(&options.config) {
-        plan.steps.push(Step::Trim { topic: topic.name.clone(), starts });
+    if may_trim && !topic.has_own_retention(&options.config) {
+        let trim = |(is_first, starts)| Step::Trim { topic: topic.name.clone(), starts, is_first };
+        plan.steps.extend(starts.into_iter().map(trim));
     }
     if !unknown.is_empty() {
         let detail = format!(

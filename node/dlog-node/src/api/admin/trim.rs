@@ -65,7 +65,7 @@ pub struct Trimming {
 
 /// Asks a leader to delete the records below `to`, without waiting for the result. Without `to`, it
 /// deletes all records below the last stable offset. Wait for [`ReplicaHandle::leader_progress`]
-/// first. With `is_loss`, no reader before `to` may go on, even if it would have seen no record.
+/// first. With `is_loss`, a log without any record below `to` counts those offsets as lost records.
 ///
 /// # Errors
 /// `unsafe_refused` for a table or a protected topic.
@@ -86,11 +86,11 @@ pub fn begin(
     let handle = Arc::clone(replica);
     let replicas = Arc::clone(&context.replicas);
     tokio::spawn(async move {
-        let to = if is_loss {
-            to.into()
-        } else {
-            PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await
-        };
+        let mut to =
+            PartitionReader::committed(&handle).measure_log_start(to, SEARCH_TIMEOUT).await;
+        if is_loss && to.hidden >= to.offset.0.saturating_sub(handle.log_start().0) {
+            to.hidden = 0;
+        }
         match replicas.confirm(to, |catalogue| check(catalogue, handle.log)).await {
             Ok(to) => {
                 _ = handle.inbox.send(ShardMessage::MoveLogStart {
