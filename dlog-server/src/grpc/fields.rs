@@ -62,6 +62,8 @@ fn count(method: &str, message: &[u8], bytes_max: usize) -> usize {
             (1 + inner.saturating_sub(3)) * RECORD_BYTES
         }
         ("AppendIf", 1) => count("ProduceOnce", field.content, bytes_max),
+        // `cut`, with `open_transactions`.
+        ("Consume", 16) => count("", field.content, bytes_max),
         // `partitions`, of at least one byte each.
         ("ListOffsets" | "FetchPositions", 2) => field.content.len().max(1) * ELEMENT_BYTES,
         ("Heartbeat", 8) => ELEMENT_BYTES + field.content.len() * OWNED_BYTES,
@@ -141,6 +143,7 @@ mod tests {
             found,
             [
                 "ProduceOnce.4.4",
+                "Consume.16.2",
                 "ListOffsets.2",
                 "Heartbeat.8.3",
                 "FetchPositions.2.3",

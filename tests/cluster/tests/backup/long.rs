@@ -88,12 +88,12 @@ fn many_partitions_and_many_groups_are_saved_and_restored() {
         let [saving, restoring] = back_up_and_restore(&turn, &format!("g{count}"), |cluster| {
             cluster.create_topic("t", 1, &[]);
             dlog(cluster, "produce t --transaction").stdin("first\n").ok();
-            dlog(cluster, "produce t --batch-bytes 1")
-                .stdin("v\n".repeat(200_000))
+            dlog(cluster, "produce t --batch-bytes 1KiB --timeout 300s")
+                .stdin(("v".repeat(600) + "\n").repeat(50_000))
                 .bound(Duration::from_secs(600))
                 .ok();
             let admin = client(cluster).admin();
-            let at = v1::GroupPosition { topic: "t".into(), offset: 200_000, ..Default::default() };
+            let at = v1::GroupPosition { topic: "t".into(), offset: 50_000, ..Default::default() };
             let runtime = Runtime::new().expect("a runtime");
             for group in (0..count).map(|number| format!("g{number}")) {
                 runtime
@@ -101,7 +101,7 @@ fn many_partitions_and_many_groups_are_saved_and_restored() {
                     .expect("it commits");
             }
         });
-        println!("{count} groups, 200,000 batches: backup {saving:.2} s, restore {restoring:.2} s");
+        println!("{count} groups, 50,000 batches: backup {saving:.2} s, restore {restoring:.2} s");
     }
 }
 
