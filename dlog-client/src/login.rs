@@ -59,7 +59,7 @@ impl Login {
         let wrong = |why: String| {
             Error::rejected(ErrorCode::InvalidArgument, format!("{}: {why}", path.display()))
         };
-        let text = std::fs::read_to_string(path)
+        let text = dlog_protocol::files::read_to_string(path)
             .map_err(|error| wrong(format!("the login can't be read: {error}")))?;
         Login::parse(&text).map_err(|error| wrong(error.detail().message.clone()))
     }

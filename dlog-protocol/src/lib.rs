@@ -13,6 +13,7 @@ pub mod cluster_id;
 pub mod codec;
 pub mod convert;
 pub mod dead_letter;
+pub mod files;
 mod filter;
 pub mod gaps;
 mod grant;

@@ -13,9 +13,10 @@ pub use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 pub use passwords::{Password, PasswordName, Secret};
 
 use crate::changes::{Changes, StateKey, decode};
+use crate::shared_map::SharedMap;
 use prost::Message;
 use rights::Rights;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The user of the clients of `--anonymous-listener`. Kafka has the same name for them.
 pub const ANONYMOUS: &str = "ANONYMOUS";
@@ -75,12 +76,12 @@ struct Head {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
     head: Head,
-    users: BTreeMap<String, Quota>,
-    tokens: BTreeMap<String, TokenInfo>,
+    users: SharedMap<String, Quota>,
+    tokens: SharedMap<String, TokenInfo>,
     /// The grants by user. A user without grants has no entry.
-    rights: BTreeMap<String, Rights>,
+    rights: SharedMap<String, Rights>,
     revoked: BTreeSet<Digest>,
-    passwords: BTreeMap<PasswordName, Password>,
+    passwords: SharedMap<PasswordName, Password>,
     /// Empty until the first password is set.
     decoy_key: Secret,
     certificate_users: BTreeSet<String>,
@@ -132,7 +133,7 @@ impl Access {
         self.users.contains_key(name)
     }
 
-    pub fn passwords(&self) -> &BTreeMap<PasswordName, Password> {
+    pub fn passwords(&self) -> &SharedMap<PasswordName, Password> {
         &self.passwords
     }
 
@@ -225,7 +226,7 @@ impl Access {
             AccessKey::Token(id) => _ = self.tokens.insert(id, decode(value)?),
             AccessKey::Grant(grant) => {
                 grant.check()?;
-                self.rights.entry(grant.user.clone()).or_default().insert(&grant);
+                self.rights.get_or_default(grant.user.clone()).insert(&grant);
             }
             AccessKey::Password(name) => _ = self.passwords.insert(name, decode(value)?),
             AccessKey::CertificateUser(name) => _ = self.certificate_users.insert(name),

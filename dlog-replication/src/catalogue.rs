@@ -107,7 +107,6 @@ pub struct Catalogue {
     defaults: Option<TopicDefaults>,
     ids: Ids,
     requests: Requests,
-    /// Shared, because a node copies the catalogue for each batch of commands.
     access: Arc<Access>,
     audit: Audit,
 }
@@ -542,6 +541,11 @@ impl Catalogue {
     /// and until the intent is confirmed, also those of the last confirmed set.
     pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &PartitionInfo)> {
         self.topics.replicas_on(node)
+    }
+
+    /// The number of [`Catalogue::replicas_on`].
+    pub fn replica_count(&self, node: NodeId) -> u64 {
+        self.topics.replica_count(node)
     }
 
     /// The greatest group 0 index at which a topic was deleted in the run of log ids that `log`

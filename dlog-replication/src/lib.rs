@@ -34,6 +34,7 @@ pub mod quorum;
 pub mod reconcile;
 pub mod risk;
 pub mod settings;
+pub mod shared_map;
 pub mod voters;
 
 #[cfg(test)]

@@ -17,13 +17,40 @@ impl Admin {
         self.ask_for_groups(v1::ListGroupsRequest::default()).await
     }
 
+    /// As [`Admin::list_groups`], or with a topic as [`Admin::list_groups_of`], without the lag.
+    /// That is faster, since no partition is asked.
+    ///
+    /// # Errors
+    /// As those.
+    pub async fn list_group_names(
+        &self,
+        topic: Option<&str>,
+    ) -> Result<Vec<v1::GroupSummary>, Error> {
+        match topic {
+            Some(topic) => self.ask_for_groups_of(topic, true).await,
+            None => {
+                let request = v1::ListGroupsRequest { without_lag: true, ..Default::default() };
+                self.ask_for_groups(request).await
+            }
+        }
+    }
+
     /// The groups that have committed an offset in `topic`, sorted by name. Their lag counts only
     /// this topic.
     ///
     /// # Errors
     /// `invalid_argument` for an invalid name, and those of [`Admin::list_groups`].
     pub async fn list_groups_of(&self, topic: &str) -> Result<Vec<v1::GroupSummary>, Error> {
-        let request = v1::ListGroupsRequest { topic: super::topic_name(topic)?.to_string() };
+        self.ask_for_groups_of(topic, false).await
+    }
+
+    async fn ask_for_groups_of(
+        &self,
+        topic: &str,
+        without_lag: bool,
+    ) -> Result<Vec<v1::GroupSummary>, Error> {
+        let name = super::topic_name(topic)?.to_string();
+        let request = v1::ListGroupsRequest { topic: name, without_lag };
         let mut groups = Vec::new();
         for summary in self.ask_for_groups(request).await? {
             if summary.topic == topic {

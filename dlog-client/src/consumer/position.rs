@@ -4,7 +4,7 @@
 
 use crate::batch_stream::check_batch;
 use bytes::Bytes;
-use dlog_core::batch::{BatchError, BatchHeader, OffsetRecord, Undecodable, decode_records};
+use dlog_core::batch::{BatchHeader, OffsetRecord, Records, Undecodable, decode_records};
 use dlog_core::{Offset, TimestampMs};
 
 /// The range of one partition that is still to be read.
@@ -19,6 +19,12 @@ pub struct Position {
     /// Ends before the first record with this timestamp or a later one. Set only if the log had no
     /// such record at the start.
     pub until_time: Option<TimestampMs>,
+}
+
+/// A batch whose records are taken one by one. All of them together may take gigabytes.
+pub(crate) struct OpenBatch {
+    records: Records,
+    end: Offset,
 }
 
 impl Position {
@@ -36,56 +42,60 @@ impl Position {
         batches: &[Bytes],
         records: &mut Vec<OffsetRecord>,
     ) -> Result<(), String> {
-        batches.iter().enumerate().try_for_each(|(at, batch)| {
+        for (at, batch) in batches.iter().enumerate() {
             let header = check_batch(batch, self.next, Offset::MAX, at == 0)?;
-            self.take_checked(&header, batch, records).map_err(|record| record.to_string())
-        })
+            let mut open = self.open(&header, batch).map_err(|record| record.to_string())?;
+            while let Some(open) = &mut open
+                && let Some(found) = self.next_record(open).map_err(|record| record.to_string())?
+            {
+                records.push(found);
+            }
+        }
+        Ok(())
     }
 
-    /// Moves past a batch and the gap before it, and adds its new records to `records`. On an
-    /// error, the position is at the first record that can't be decoded.
-    pub(crate) fn take_checked(
+    /// Moves past the gap before a batch. `None` if the batch has no records for this reader.
+    pub(crate) fn open(
         &mut self,
         header: &BatchHeader,
         batch: &Bytes,
-        records: &mut Vec<OffsetRecord>,
-    ) -> Result<(), Undecodable> {
-        let next = header.next_offset();
+    ) -> Result<Option<OpenBatch>, Undecodable> {
+        let end = header.next_offset();
         // A control batch has no records for consumers.
-        self.skip_to(if header.is_control() { next } else { header.base_offset });
+        self.skip_to(if header.is_control() { end } else { header.base_offset });
         if self.is_at_end() || header.is_control() {
-            return Ok(());
+            return Ok(None);
         }
-        self.take_records(batch, records).map_err(|error| Undecodable {
-            offset: self.next,
-            next,
-            error,
-        })
+        let undecodable = |error| Undecodable { offset: self.next, next: end, error };
+        let mut records = decode_records(batch).map_err(undecodable)?;
+        records.skip_to(self.next).map_err(undecodable)?;
+        Ok(Some(OpenBatch { records, end }))
+    }
+
+    /// Takes a batch's next new record. On an error, the position is at the record that can't be
+    /// decoded.
+    pub(crate) fn next_record(
+        &mut self,
+        batch: &mut OpenBatch,
+    ) -> Result<Option<OffsetRecord>, Undecodable> {
+        if self.is_at_end() {
+            return Ok(None);
+        }
+        let undecodable = |error| Undecodable { offset: self.next, next: batch.end, error };
+        let Some(found) = batch.records.next().transpose().map_err(undecodable)? else {
+            return Ok(None);
+        };
+        if self.until_time.is_some_and(|at| found.record.timestamp >= at) {
+            self.until = Some(found.offset);
+            return Ok(None);
+        }
+        self.next = found.offset.plus(1);
+        Ok(Some(found))
     }
 
     /// Passes offsets that have no records, but not the end.
     pub fn skip_to(&mut self, offset: Offset) {
         self.next = self.next.max(self.until.map_or(offset, |until| until.min(offset)));
-    }
-
-    fn take_records(
-        &mut self,
-        batch: &Bytes,
-        records: &mut Vec<OffsetRecord>,
-    ) -> Result<(), BatchError> {
-        let mut decoded = decode_records(batch)?;
-        decoded.skip_to(self.next)?;
-        while !self.is_at_end()
-            && let Some(found) = decoded.next().transpose()?
-        {
-            if self.until_time.is_some_and(|at| found.record.timestamp >= at) {
-                self.until = Some(found.offset);
-            } else {
-                self.next = found.offset.plus(1);
-                records.push(found);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! [`Reader`]: turns one partition's batches into records for the consumer.
 
 use super::ahead::Ahead;
-use super::position::Position;
+use super::position::{OpenBatch, Position};
 use super::range::Range;
 use super::{ConsumedRecord, ConsumerOptions, OnGap, ReadLevel, jumped};
 use crate::batch_stream::{BatchStream, CheckedBatches};
@@ -27,8 +27,8 @@ use tokio::time::Instant;
 const UNREAD: Duration = Duration::from_secs(1);
 /// The readers of a consumer notice one outage within this time of each other.
 const SAME_OUTAGE: Duration = Duration::from_secs(30);
-/// Bytes of decoded records after which they are passed on before the next batch is decoded. A
-/// response may have thousands of batches that each decompress to megabytes.
+/// Bytes of decoded records after which they are passed on before more are decoded. A response
+/// may have thousands of batches that each decompress to megabytes.
 const CHUNK_BYTES: usize = 8 * MIB;
 
 /// Records of one response.
@@ -257,9 +257,11 @@ impl Reader {
     ) -> Result<(), Error> {
         let mut batches = &answer.batches[..];
         let mut handed_on = self.position.next;
-        while !batches.is_empty() {
+        let mut open = None;
+        while open.is_some() || !batches.is_empty() {
             let mut chunk = Chunk::default();
-            let taken = self.take(&mut batches, answer.marks.filtered, &mut chunk.records);
+            let is_filtered = answer.marks.filtered;
+            let taken = self.take(&mut open, &mut batches, is_filtered, &mut chunk.records);
             if let Some(last) = chunk.records.back() {
                 handed_on = last.offset.plus(1);
                 self.hand_on(chunk, ahead, chunks).await;
@@ -301,34 +303,37 @@ impl Reader {
             && bytes >= self.options.max_bytes.min(CONSUME_ANSWER_BYTES_MAX).div_ceil(2)
     }
 
-    /// Takes the new records of the first batches, about [`CHUNK_BYTES`] at most, and removes those
-    /// batches. On an error the records before the bad one were taken. Applies the client's
-    /// selection unless the node has.
+    /// Takes about [`CHUNK_BYTES`] of new records: those of the `open` batch, and then of the first
+    /// `batches`, which it removes. On an error the records before the bad one were taken. Applies
+    /// the client's selection unless the node has.
     fn take(
         &mut self,
+        open: &mut Option<OpenBatch>,
         batches: &mut &[(BatchHeader, Bytes)],
         is_filtered: bool,
         records: &mut VecDeque<ConsumedRecord>,
     ) -> Result<(), Undecodable> {
         let partition = self.partition.0;
-        let mut found = Vec::new();
         let mut bytes = 0;
         let selection = Some(self.client.selection())
             .filter(|selection| !is_filtered && !selection.is_everything());
-        while bytes < CHUNK_BYTES
-            && let Some((header, batch)) = batches.split_off_first()
-        {
-            let taken = self.position.take_checked(header, batch, &mut found);
-            for OffsetRecord { offset, record } in found.drain(..) {
-                // Records that are left out count too: they share a buffer with the others.
-                bytes += decoded_bytes(&record);
-                let record = match selection {
-                    Some(selection) => selection.apply(record),
-                    None => Some(record),
-                };
-                records.extend(record.map(|record| ConsumedRecord { partition, offset, record }));
-            }
-            taken?;
+        while bytes < CHUNK_BYTES {
+            let Some(batch) = open else {
+                let Some((header, batch)) = batches.split_off_first() else { break };
+                *open = self.position.open(header, batch)?;
+                continue;
+            };
+            let Some(OffsetRecord { offset, record }) = self.position.next_record(batch)? else {
+                *open = None;
+                continue;
+            };
+            // Records that are left out count too: they share a buffer with the others.
+            bytes += decoded_bytes(&record);
+            let record = match selection {
+                Some(selection) => selection.apply(record),
+                None => Some(record),
+            };
+            records.extend(record.map(|record| ConsumedRecord { partition, offset, record }));
         }
         Ok(())
     }

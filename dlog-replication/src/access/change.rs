@@ -220,12 +220,10 @@ impl Draft {
         self.forbid_certificates(name)?;
         self.access.users.remove(name);
         self.changes.delete(AccessKey::User(name.to_owned()));
-        for (id, _) in self.access.tokens.extract_if(.., |_, token| token.user == name) {
+        for id in self.access.tokens.remove_all(|_, token| token.user == name) {
             self.changes.delete(AccessKey::Token(id));
         }
-        for (password, _) in
-            self.access.passwords.extract_if(.., |password, _| password.user == name)
-        {
+        for password in self.access.passwords.remove_all(|password, _| password.user == name) {
             self.changes.delete(AccessKey::Password(password));
         }
         for grant in self.access.rights.remove(name).unwrap_or_default().grants(name) {
@@ -292,7 +290,7 @@ impl Draft {
         if grant.user != EVERY_USER && !self.access.users.contains_key(&grant.user) {
             return Err(unknown_user(&grant.user));
         }
-        Ok(self.access.rights.entry(grant.user.clone()).or_default())
+        Ok(self.access.rights.get_or_default(grant.user.clone()))
     }
 
     fn revoke_grant(&mut self, grant: &Grant) -> Result<(), Rejection> {

@@ -6,6 +6,7 @@ use crate::{Catalogue, Command, CommandBody, CommandId, CommandOutcome};
 use dlog_core::limits::{AUDIT_ENTRIES_MAX, USERS_MAX};
 use proptest::prelude::*;
 use proptest::sample::select;
+use std::collections::BTreeMap;
 
 /// A catalogue, and a state store that gets its changes.
 #[derive(Default)]
@@ -235,7 +236,7 @@ fn a_password_is_stored_unseen_and_goes_with_its_user() {
     let since = [set.clone(), set, anew].map(|change| {
         stored.apply(change).expect("valid");
         stored.assert_loads();
-        stored.catalogue.access().passwords()[&name].since
+        stored.catalogue.access().passwords().get(&name).expect("it is set").since
     });
     assert_eq!(since, [0, 0, 2]);
     stored

@@ -7,9 +7,9 @@ use crate::changes::Changes;
 use crate::command::{CopyLoss, CopyNote, NoteCopies};
 use crate::level::{LEVEL_OF_COPY_NOTES, LEVEL_OF_RESTORE_NOTES};
 use crate::outcome::CommandOutcome;
+use crate::shared_map::SharedMap;
 use dlog_core::{ProducerId, TopicId};
 use prost::Message;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// With more losses than this, those of a partition are joined, with all that lies between them.
@@ -41,7 +41,7 @@ pub struct CopyInfo {
 }
 
 /// By the topic's name. Shared, because a node copies the catalogue for each batch of commands.
-pub(crate) type Copies = BTreeMap<String, Arc<CopyInfo>>;
+pub(crate) type Copies = SharedMap<String, Arc<CopyInfo>>;
 
 impl CopyInfo {
     fn take(&mut self, note: &CopyNote, topic: &TopicInfo, now_ms: i64) {
@@ -160,7 +160,7 @@ impl Catalogue {
         if self.level < LEVEL_OF_COPY_NOTES {
             return;
         }
-        let info = Arc::make_mut(self.copies.entry(topic.name.to_string()).or_default());
+        let info = Arc::make_mut(self.copies.get_or_default(topic.name.to_string()));
         if info.topic != topic.topic.0 {
             let promoted_from = std::mem::take(&mut info.promoted_from);
             *info = CopyInfo { topic: topic.topic.0, promoted_from, ..CopyInfo::default() };

@@ -9,8 +9,8 @@ use super::ids::Ids;
 use super::state::{DeletedValue, Key};
 use super::topics::Topics;
 use crate::changes::Changes;
+use crate::shared_map::SharedMap;
 use dlog_core::{LogId, LogIndex};
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Runs of deleted log ids, by their first id.
@@ -18,7 +18,7 @@ use std::ops::Range;
 /// Invariants: runs are not empty, don't overlap and don't touch; no topic has a log in one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DeletedLogs {
-    runs: BTreeMap<LogId, Run>,
+    runs: SharedMap<LogId, Run>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl DeletedLogs {
     }
 
     pub(crate) fn save_all(&self, changes: &mut Changes) {
-        for (&first, &run) in &self.runs {
+        for (&first, &run) in self.runs.iter() {
             put(first, run, changes);
         }
     }
@@ -54,7 +54,8 @@ impl DeletedLogs {
     pub(crate) fn insert(&mut self, logs: Range<LogId>, index: LogIndex, changes: &mut Changes) {
         let mut first = logs.start;
         let mut end = logs.end;
-        if let Some((&before, run)) = self.runs.range(..first).next_back()
+        let last_before = self.runs.range(..first).next_back().map(|(first, run)| (*first, *run));
+        if let Some((before, run)) = last_before
             && run.end == first
         {
             self.runs.remove(&before);
@@ -77,7 +78,7 @@ impl DeletedLogs {
         applied: LogIndex,
     ) -> Result<(), String> {
         let mut previous_end = LogId(0);
-        for (&first, run) in &self.runs {
+        for (&first, run) in self.runs.iter() {
             if first <= previous_end
                 || run.end <= first
                 || run.end > ids.next_log()

@@ -15,17 +15,17 @@ pub struct Load {
 impl Load {
     /// The load of all nodes of a catalogue.
     pub fn of(catalogue: &Catalogue) -> Load {
-        let zero: BTreeMap<NodeId, u64> = catalogue.nodes().map(|info| (info.node, 0)).collect();
-        let mut load = Load { replicas: zero.clone(), leaderships: zero };
-        for partition in catalogue.partitions() {
-            load.add(partition);
-        }
-        load
+        catalogue.topics.load().clone()
     }
 
-    fn add(&mut self, partition: &PartitionInfo) {
+    pub(super) fn add(&mut self, partition: &PartitionInfo) {
         *self.leaderships.entry(partition.preferred.node()).or_default() += 1;
         partition.intended.iter().for_each(|replica| self.take(replica.node()));
+    }
+
+    pub(super) fn remove(&mut self, partition: &PartitionInfo) {
+        lower(&mut self.leaderships, partition.preferred.node());
+        partition.intended.iter().for_each(|replica| self.give_up(replica.node()));
     }
 
     /// The number of replicas that a node should hold.
@@ -45,7 +45,7 @@ impl Load {
 
     /// Removes one replica from a node.
     pub fn give_up(&mut self, node: NodeId) {
-        self.replicas.entry(node).and_modify(|count| *count = count.saturating_sub(1));
+        lower(&mut self.replicas, node);
     }
 
     /// Moves one replica from one node to another.
@@ -60,10 +60,15 @@ impl Load {
 }
 
 fn shift(counts: &mut BTreeMap<NodeId, u64>, from: NodeId, to: NodeId) {
-    if let Some(count) = counts.get_mut(&from) {
-        *count = count.saturating_sub(1);
-    }
+    lower(counts, from);
     *counts.entry(to).or_default() += 1;
+}
+
+/// No count is 0, so that equal loads are equal values.
+fn lower(counts: &mut BTreeMap<NodeId, u64>, node: NodeId) {
+    if let Some(count @ 2..) = counts.remove(&node) {
+        counts.insert(node, count - 1);
+    }
 }
 
 #[cfg(test)]

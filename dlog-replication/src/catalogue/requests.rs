@@ -8,8 +8,8 @@ use super::state::{Key, RequestValue};
 use crate::changes::Changes;
 use crate::command::CommandId;
 use crate::outcome::{CommandOutcome, OutcomeValue};
+use crate::shared_map::SharedMap;
 use dlog_core::LogIndex;
-use std::collections::BTreeMap;
 
 /// How many commands are remembered. A retry must arrive before this many other commands; at 100
 /// commands a second that is 40 seconds. Each takes about 200 bytes in memory and in a snapshot.
@@ -21,8 +21,8 @@ pub const REQUESTS_MAX: usize = 4096;
 /// The oldest is forgotten first, so the content follows from the log alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Requests {
-    by_index: BTreeMap<LogIndex, (CommandId, CommandOutcome)>,
-    by_id: BTreeMap<CommandId, LogIndex>,
+    by_index: SharedMap<LogIndex, (CommandId, CommandOutcome)>,
+    by_id: SharedMap<CommandId, LogIndex>,
 }
 
 impl Requests {
@@ -40,7 +40,7 @@ impl Requests {
     }
 
     pub(crate) fn save_all(&self, changes: &mut Changes) {
-        for (&index, (id, outcome)) in &self.by_index {
+        for (&index, (id, outcome)) in self.by_index.iter() {
             put(index, *id, outcome, changes);
         }
     }
@@ -75,7 +75,7 @@ impl Requests {
                 self.by_id.len()
             ));
         }
-        match self.by_index.last_key_value() {
+        match self.by_index.range(..).next_back() {
             Some((&last, _)) if last > applied => {
                 Err(format!("a command at {last} is newer than the applied {applied}"))
             }

@@ -5,6 +5,7 @@ mod stored;
 
 use super::added::check_partitions;
 use super::ids::Ids;
+use super::load::Load;
 use super::nodes::Nodes;
 use super::state::Key;
 use super::tiering;
@@ -12,6 +13,7 @@ use crate::changes::Changes;
 use crate::command::{AlterTopic, CreateTopic, DeleteTopic, PreferLeader};
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode, shown};
 use crate::settings::{SettingChanges, SettingError, TopicSettings};
+use crate::shared_map::SharedMap;
 use dlog_core::limits::{
     COORDINATOR_SEGMENT_BYTES, COORDINATOR_TOPIC, COORDINATORS, REPLICAS_PER_PARTITION_MAX,
 };
@@ -152,11 +154,13 @@ impl CreatePlan {
 /// computed from `topics` and `partitions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Topics {
-    topics: BTreeMap<TopicId, TopicInfo>,
-    partitions: BTreeMap<(TopicId, PartitionIndex), PartitionInfo>,
-    by_name: BTreeMap<TopicName, TopicId>,
-    by_log: BTreeMap<LogId, (TopicId, PartitionIndex)>,
-    by_node: BTreeMap<NodeId, BTreeMap<ReplicaId, (TopicId, PartitionIndex)>>,
+    topics: SharedMap<TopicId, TopicInfo>,
+    partitions: SharedMap<(TopicId, PartitionIndex), PartitionInfo>,
+    by_name: SharedMap<TopicName, TopicId>,
+    by_log: SharedMap<LogId, (TopicId, PartitionIndex)>,
+    by_node: BTreeMap<NodeId, SharedMap<ReplicaId, (TopicId, PartitionIndex)>>,
+    /// What the partitions add up to, so that placing one doesn't count them all.
+    load: Load,
 }
 
 /// Checks a `CreateTopic` command. Returns `None` if the topic exists and the command allows that.
@@ -259,8 +263,16 @@ impl Topics {
         &self,
         node: NodeId,
     ) -> impl Iterator<Item = (ReplicaId, &PartitionInfo)> {
-        let places = self.by_node.get(&node).into_iter().flatten();
+        let places = self.by_node.get(&node).into_iter().flat_map(SharedMap::iter);
         places.filter_map(|(&replica, place)| Some((replica, self.partitions.get(place)?)))
+    }
+
+    pub(crate) fn replica_count(&self, node: NodeId) -> u64 {
+        self.by_node.get(&node).map_or(0, SharedMap::len) as u64
+    }
+
+    pub(crate) fn load(&self) -> &Load {
+        &self.load
     }
 
     pub(crate) fn first_log_in(&self, logs: Range<LogId>) -> Option<LogId> {
@@ -432,6 +444,7 @@ impl Topics {
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         };
         if partition.preferred != replica || !partition.chosen {
+            self.load.hand_over(partition.preferred.node(), node);
             (partition.preferred, partition.chosen) = (replica, true);
             put_partition(partition, changes);
         }
@@ -483,6 +496,7 @@ impl Topics {
     fn index_partition(&mut self, partition: &PartitionInfo) {
         let place = (partition.topic, partition.index);
         self.by_log.insert(partition.log, place);
+        self.load.add(partition);
         for replica in partition.needed() {
             self.by_node.entry(replica.node()).or_default().insert(replica, place);
         }
@@ -490,6 +504,7 @@ impl Topics {
 
     fn unindex_partition(&mut self, partition: &PartitionInfo) {
         self.by_log.remove(&partition.log);
+        self.load.remove(partition);
         for replica in &partition.needed() {
             let Some(on_node) = self.by_node.get_mut(&replica.node()) else { continue };
             on_node.remove(replica);
@@ -517,6 +532,11 @@ impl Topics {
         if partitions != self.partitions.len() as u64 || partitions != self.by_log.len() as u64 {
             return Err("a partition has no topic, or two have one log".to_owned());
         }
+        let mut load = Load::default();
+        self.partitions().for_each(|partition| load.add(partition));
+        if load != self.load {
+            return Err("the nodes' load is not that of the partitions".to_owned());
+        }
         if self.by_name.len() != self.topics.len() {
             return Err("two topics have one name".to_owned());
         }
@@ -527,7 +547,7 @@ impl Topics {
                 format!("partition {}/{}: {reason}", partition.topic, partition.index)
             })?;
         }
-        if self.by_node.values().map(BTreeMap::len).sum::<usize>() == replicas {
+        if self.by_node.values().map(SharedMap::len).sum::<usize>() == replicas {
             Ok(())
         } else {
             Err("two partitions have one replica".to_owned())

@@ -6,9 +6,10 @@ use crate::request::{CommittedOffset, Partition};
 use crate::state::{
     GROUPS, GroupValue, OFFSETS, decode_offset, group_of, offset_key, offsets_prefix, partition_of,
 };
-use dlog_core::PartitionIndex;
+use dlog_core::{Offset, PartitionIndex, TopicId};
 use prost::Message as _;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The bit in a partition's number that makes it a mark's. No partition has so high a number.
 const MARK: u32 = 1 << 31;
@@ -61,11 +62,80 @@ pub fn of_all_groups(state: &impl StateView) -> Vec<(String, Partition, Committe
     state.scan(OFFSETS).iter().filter_map(known).collect()
 }
 
-/// When each group's last member left. That says nothing of a group that has members now.
-pub fn empty_since_ms(state: &impl StateView) -> Vec<(String, i64)> {
-    let of_group = |(key, value): (bytes::Bytes, bytes::Bytes)| {
-        let group = GroupValue::decode(value).ok().filter(|group| group.members.is_empty())?;
-        Some((String::from_utf8_lossy(&key[GROUPS.len()..]).into_owned(), group.empty_since_ms))
-    };
-    state.scan(GROUPS).into_iter().filter_map(of_group).collect()
+/// What the lag needs of a coordinator's state, in a few bytes for each offset.
+#[derive(Debug, Default)]
+pub struct Summary {
+    pub topics: Vec<Arc<TopicOffsets>>,
+    /// When each group's last member left. That says nothing of a group that has members now.
+    pub empty_since_ms: BTreeMap<String, i64>,
+}
+
+/// A group's committed offsets in one topic.
+#[derive(Debug, Default)]
+pub struct TopicOffsets {
+    pub group: String,
+    pub topic: TopicId,
+    /// By partition, without those that were reset.
+    pub offsets: Vec<(PartitionIndex, Offset)>,
+    /// The time of the newest commit.
+    pub committed_ms: i64,
+    /// Of the offsets with the same retention, the one that expires first.
+    pub oldest: Vec<CommittedOffset>,
+}
+
+impl TopicOffsets {
+    pub fn get(&self, partition: PartitionIndex) -> Option<Offset> {
+        let at = self.offsets.binary_search_by_key(&partition, |(index, _)| *index).ok()?;
+        Some(self.offsets[at].1)
+    }
+
+    /// Partitions must come in order.
+    pub fn add(&mut self, partition: PartitionIndex, offset: &CommittedOffset) {
+        self.offsets.extend(offset.next_offset().map(|next| (partition, next)));
+        self.committed_ms = self.committed_ms.max(offset.at_ms);
+        let is_alike = |known: &&mut CommittedOffset| {
+            (known.retention_ms, known.left_ms) == (offset.retention_ms, offset.left_ms)
+        };
+        match self.oldest.iter_mut().find(is_alike) {
+            Some(known) => known.at_ms = known.at_ms.min(offset.at_ms),
+            None => self.oldest.push(CommittedOffset { metadata: String::new(), ..*offset }),
+        }
+    }
+}
+
+impl Summary {
+    pub fn of(state: &impl StateView) -> Summary {
+        let mut topics = Vec::<TopicOffsets>::new();
+        state.visit(OFFSETS, &mut |key, value| {
+            let partition = partition_of(key).filter(|partition| !is_mark(partition));
+            let Some(((group, (topic, index)), offset)) =
+                group_of(key).zip(partition).zip(decode_offset(value))
+            else {
+                return;
+            };
+            if topics.last().is_none_or(|last| last.topic != topic || last.group != group) {
+                topics.push(TopicOffsets { group: group.to_owned(), topic, ..Default::default() });
+            }
+            topics.last_mut().expect("there is one now").add(index, &offset);
+        });
+        let mut empty_since_ms = BTreeMap::new();
+        state.visit(GROUPS, &mut |key, value| {
+            if let Some(group) = GroupValue::decode(value).ok().filter(|it| it.members.is_empty()) {
+                let name = String::from_utf8_lossy(&key[GROUPS.len()..]).into_owned();
+                empty_since_ms.insert(name, group.empty_since_ms);
+            }
+        });
+        Summary { topics: topics.into_iter().map(Arc::new).collect(), empty_since_ms }
+    }
+
+    /// When each group without members last had one, or last committed.
+    pub fn idle_since_ms(&self) -> BTreeMap<String, i64> {
+        let mut all = self.empty_since_ms.clone();
+        for offsets in &self.topics {
+            if let Some(since) = all.get_mut(&offsets.group) {
+                *since = offsets.committed_ms.max(*since);
+            }
+        }
+        all
+    }
 }

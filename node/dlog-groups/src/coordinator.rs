@@ -285,6 +285,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 }
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
+    /// The number of its groups and queues.
+    pub fn group_count(&self) -> usize {
+        self.groups.len() + self.shared.len() + self.queues.len()
+    }
+
     /// Returns a group that the caller may change.
     fn touch(&mut self, name: &str) -> Option<&mut Group<C>> {
         let group = self.groups.get_mut(name)?;

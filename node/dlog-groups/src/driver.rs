@@ -295,6 +295,11 @@ impl<M: Machine> Driver<M> {
         Some(Action::Redirect { callers, cause: Cause::NotLeader })
     }
 
+    /// The running machine.
+    pub fn machine(&self) -> Option<&M> {
+        self.leader.as_ref()?.machine.as_ref()
+    }
+
     /// When the running machine took over from an earlier one.
     pub fn took_over_at(&self) -> Option<MonotonicTime> {
         let leader =

@@ -82,6 +82,9 @@ pub enum GroupError {
     HasLocks(u64),
     #[error("the queue has its 1,000 members of Kafka's protocol")]
     Crowded,
+    /// The coordinator's node has no memory for a new group.
+    #[error("{0}")]
+    NoRoom(String),
     /// A queue's settings or topics are invalid.
     #[error("{0}")]
     Setting(String),

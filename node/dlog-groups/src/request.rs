@@ -179,6 +179,19 @@ pub struct Commit {
     pub positions: Vec<(Partition, CommittedOffset)>,
 }
 
+impl Request {
+    /// Whether it makes its group, if there is none of that name.
+    pub fn may_make_group(&self) -> bool {
+        match self {
+            Request::Join(join) => join.member.is_empty(),
+            Request::Beat(beat) => beat.epoch == crate::shared::JOINS,
+            Request::Commit(commit) | Request::Stage { commit, .. } => commit.from.generation < 0,
+            Request::Queue(request) => matches!(**request, crate::queue::Request::Configure(_)),
+            _ => false,
+        }
+    }
+}
+
 /// A group's committed offset in a partition: how far it has read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommittedOffset {
@@ -351,17 +364,16 @@ impl Described {
     /// The names of the topics that its members subscribe to, and those of a queue.
     pub fn topics(&self) -> std::collections::BTreeSet<String> {
         let of_member = |member: &DescribedMember| match &member.shared {
-            Some(shared) => shared.subscription.all_names().cloned().collect(),
             None if [CONSUMER, crate::group::SOLE_READER].contains(&self.kind.as_str()) => {
                 crate::consumer_format::topics(&member.metadata).unwrap_or_default()
             }
-            None => Vec::new(),
+            _ => Vec::new(),
         };
-        self.members
-            .iter()
-            .flat_map(of_member)
-            .chain(self.queue_topics.iter().flatten().cloned())
-            .collect()
+        let shared = self.members.iter().filter_map(|member| member.shared.as_ref());
+        let mut topics = crate::shared::topics_of(shared.map(|it| &it.subscription));
+        topics.extend(self.members.iter().flat_map(of_member));
+        topics.extend(self.queue_topics.iter().flatten().cloned());
+        topics
     }
 }
 

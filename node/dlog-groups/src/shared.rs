@@ -27,14 +27,23 @@ use crate::state::{GroupValue, group_key, member_key};
 use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
 use dlog_core::mutants::{self, Mutant};
-use member::Member;
 use member::classic::Classic;
+use member::{Member, bytes_of_names};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The most bytes of all members' ids and subscriptions.
+/// The most bytes of all members' ids and subscriptions. The topics of a pattern count once.
 const GROUP_BYTES_MAX: usize = 8 * MIB;
+/// The same as they are stored, where each member has those topics.
+const STORED_BYTES_MAX: usize = 64 * MIB;
+
+/// The names of the topics in these subscriptions. A shared one is read once.
+pub(crate) fn topics_of<'a>(all: impl Iterator<Item = &'a Arc<Subscription>>) -> BTreeSet<String> {
+    let distinct = BTreeMap::from_iter(all.map(|it| (Arc::as_ptr(it), it)));
+    distinct.into_values().flat_map(|it| it.all_names()).cloned().collect()
+}
 
 /// Invariants: `owned` has exactly the members' partitions, and `bytes` is the sum of their sizes.
 pub(crate) struct SharedGroup {
@@ -76,7 +85,52 @@ impl SharedGroup {
         self.owned.extend(member.owned.keys());
         self.bytes += member.bytes(id);
         self.members.insert(id.to_owned(), member);
+        self.share_subscription(id);
         Ok(())
+    }
+
+    /// Gives a member the subscription of another one, if they are equal.
+    fn share_subscription(&mut self, id: &str) {
+        let own = &self.members[id].subscription;
+        let mut others = self.members.iter().filter(|(other, _)| *other != id);
+        if !own.matches.is_empty()
+            && let Some((_, equal)) = others.find(|(_, other)| other.subscription == *own)
+        {
+            let shared = Arc::clone(&equal.subscription);
+            self.members.get_mut(id).expect("it was just read").subscription = shared;
+        }
+    }
+
+    /// Checks that the sender of a heartbeat fits with so many `bytes`, in place of some members.
+    fn check_room(
+        &self,
+        beat: &Beat,
+        bytes: usize,
+        replaced: &[&String],
+    ) -> Result<(), GroupError> {
+        let leaving = replaced.iter().filter_map(|id| Some(self.members.get(*id)?.bytes(id)));
+        let stored = self.bytes - leaving.sum::<usize>() + bytes;
+        if stored <= GROUP_BYTES_MAX {
+            return Ok(());
+        }
+        let staying = self.members.iter().filter(|(id, _)| !replaced.contains(id));
+        let known = self.members.get(&beat.member).map(|member| &*member.subscription);
+        let own = beat.subscription.as_ref().or(known);
+        // Each subscription with its number of members.
+        let mut shared = Vec::<(&Subscription, usize)>::new();
+        let all = staying.map(|(_, member)| &*member.subscription).chain(own);
+        for subscription in all.filter(|it| !it.matches.is_empty()) {
+            let is_equal =
+                |known: &Subscription| std::ptr::eq(known, subscription) || known == subscription;
+            match shared.iter_mut().find(|(known, _)| is_equal(known)) {
+                Some((_, count)) => *count += 1,
+                None => shared.push((subscription, 1)),
+            }
+        }
+        let repeated = shared.iter().map(|(it, count)| (count - 1) * bytes_of_names(&it.matches));
+        let fits =
+            stored <= STORED_BYTES_MAX && stored - repeated.sum::<usize>() <= GROUP_BYTES_MAX;
+        if fits { Ok(()) } else { Err(GroupError::Full) }
     }
 
     /// The group as it is stored: a classic one without members. It is one as soon as its last
@@ -118,14 +172,14 @@ impl SharedGroup {
         beat: &Beat,
     ) -> Option<Subscription> {
         let member = self.members.get(&beat.member)?;
-        member.needs_lookup(now, beat).then(|| member.subscription.clone())
+        member.needs_lookup(now, beat).then(|| Subscription::clone(&member.subscription))
     }
 
     /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
     pub(crate) fn hear(
         &mut self,
         now: Now,
-        beat: Beat,
+        mut beat: Beat,
         changes: &mut Vec<Change>,
     ) -> Result<(), GroupError> {
         let id = beat.member.clone();
@@ -144,11 +198,13 @@ impl SharedGroup {
             }
             replaced = Some(old.clone());
         }
-        let known = self.members.get(&id);
-        let leaving = replaced.as_ref().map_or(0, |old| self.members[old].bytes(old));
-        let others = self.bytes - leaving - known.map_or(0, |member| member.bytes(&id));
-        if others + known.unwrap_or(&Member::default()).bytes_after(&beat, 0)? > GROUP_BYTES_MAX {
-            return Err(GroupError::Full);
+        // New topics must not cost a member its place.
+        if let Some(member) = self.members.get_mut(&id).filter(|it| it.is_only_renewed_by(&beat)) {
+            member.bound_lookup(&mut beat);
+        } else {
+            let bytes =
+                self.members.get(&id).unwrap_or(&Member::default()).bytes_after(&beat, 0)?;
+            self.check_room(&beat, bytes, &Vec::from_iter(replaced.iter().chain([&id])))?;
         }
         self.take_beat(now, beat, None, replaced, changes);
         Ok(())
@@ -191,10 +247,14 @@ impl SharedGroup {
         let taken = self.owned.len();
         member.is_changed |= classic.is_some();
         member.classic = classic;
-        self.is_stale |= member.hear(now, beat, &mut self.owned);
+        let changes_target = member.hear(now, beat, &mut self.owned);
         self.bytes = others + member.bytes(&id);
         if self.owned.len() < taken {
             changes.push((member_key(&self.name, &id), Some(member.encode())));
+        }
+        if changes_target {
+            self.is_stale = true;
+            self.share_subscription(&id);
         }
     }
 
@@ -344,7 +404,7 @@ impl SharedGroup {
 
     /// The names of the topics that members read.
     pub(crate) fn topics(&self) -> BTreeSet<String> {
-        self.members.values().flat_map(|member| member.subscription.all_names()).cloned().collect()
+        topics_of(self.members.values().map(|member| &member.subscription))
     }
 
     pub(crate) fn describe(&self) -> Described {

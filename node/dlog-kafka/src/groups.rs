@@ -162,7 +162,7 @@ pub(super) fn number(error: &GroupError) -> ResponseError {
             ResponseError::GroupIdNotFound
         }
         GroupError::HasLocks(_) => ResponseError::NonEmptyGroup,
-        GroupError::Crowded => ResponseError::GroupMaxSizeReached,
+        GroupError::Crowded | GroupError::NoRoom(_) => ResponseError::GroupMaxSizeReached,
         GroupError::Setting(_) => ResponseError::InvalidRequest,
         GroupError::Metadata => ResponseError::OffsetMetadataTooLarge,
         GroupError::Transaction(error) => transactions::number(error),

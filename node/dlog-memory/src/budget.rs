@@ -1,11 +1,12 @@
 //! [`Budget`]: divides a node's memory among its caches, queues and pools.
 //!
 //! Each part has the size that serves it best, or its share of the budget if that is less. The
-//! shares add up to about two thirds. The rest is for the program, its partitions, and work of a
-//! fixed size. No share refuses anything: a larger frame passes a cache, and is alone in a queue.
+//! shares add up to about two thirds, and refuse nothing: a larger frame passes a cache, and is
+//! alone in a queue. The rest is for the program, its partitions and its groups. New ones of those
+//! are refused if they don't fit.
 
 use crate::Memory;
-use dlog_core::limits::{self, MIB};
+use dlog_core::limits::{self, KIB, MIB};
 
 /// A smaller budget is divided like this one, since the fixed parts don't shrink.
 pub const BYTES_MIN: u64 = 256 * MIB as u64;
@@ -13,6 +14,10 @@ pub const BYTES_MIN: u64 = 256 * MIB as u64;
 pub const CHILD_BYTES_MAX: u64 = 512 * MIB as u64;
 /// The memory with which a shard has its whole cache.
 const BYTES_PER_SHARD: usize = 512 * MIB;
+/// What a node with one shard and few partitions takes under a full load.
+const LOADED_BYTES: usize = 384 * MIB;
+/// What a replica takes, with its entry in the catalogue.
+const REPLICA_BYTES: usize = 20 * KIB;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
@@ -79,6 +84,17 @@ impl Budget {
     /// counts their memory as the node's.
     pub fn of_child_process(self) -> u64 {
         (self.bytes() / 8).clamp(64 * MIB as u64, CHILD_BYTES_MAX)
+    }
+
+    /// The most replicas of partitions.
+    pub fn replicas_max(self) -> u64 {
+        let bytes = self.bytes.saturating_sub(LOADED_BYTES).clamp(self.bytes / 8, self.bytes / 3);
+        (bytes / REPLICA_BYTES) as u64
+    }
+
+    /// The most bytes for the groups that the node coordinates.
+    pub fn of_groups(self) -> u64 {
+        self.bytes() / 8
     }
 
     fn one_for_each(self, bytes: usize) -> usize {

@@ -175,6 +175,7 @@ impl Starting {
             tables: Arc::default(),
             oversized: Arc::default(),
             leaderships: Arc::default(),
+            placing: Arc::default(),
             lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),

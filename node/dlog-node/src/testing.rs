@@ -312,6 +312,7 @@ impl PlayedNode {
             tables: Arc::default(),
             oversized: Arc::default(),
             leaderships: Arc::default(),
+            placing: Arc::default(),
             lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(NodeId(1), OsDisk::new(dir).expect("a folder"), Clock::start())),

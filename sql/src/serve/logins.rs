@@ -85,7 +85,7 @@ impl Logins {
 
 fn read_certs(dir: &Path) -> anyhow::Result<(TlsAcceptor, Login)> {
     let read = |name| {
-        std::fs::read_to_string(dir.join(name))
+        dlog_protocol::files::read_to_string(dir.join(name))
             .with_context(|| dir.join(name).display().to_string())
     };
     let certificate = read(CERTIFICATE)?;

@@ -9,6 +9,7 @@ use dlog_client::v1::JobState;
 use dlog_core::limits::{KIB, MIB};
 use dlog_format::show::queue::{ListedJobJson, ReportJson};
 use dlog_jobs::{Change, Delayed, Goal, Job, Jobs, Known, Plan, Reasons, Report, SOONEST_MAX};
+use dlog_memory::Reservation;
 use serde::{Deserialize, Serialize};
 use std::time::Instant;
 use utoipa::ToSchema;
@@ -20,6 +21,13 @@ pub const LIMIT_MAX: u32 = 200;
 pub const VALUE_BYTES_MAX: u32 = 16 * KIB as u32;
 /// The most ranges of delayed jobs that one request keeps in memory.
 const RANGES_MAX: usize = 100_000;
+/// A search looks at about so many jobs, and at more if they are neighbours.
+const SEARCHED_MAX: u64 = 50_000;
+/// The ranges of one answer of a coordinator, and the most dead ones that it keeps.
+const ANSWER_RANGES: u64 = 10_000;
+const DEAD_RANGES_MAX: u64 = 250_000;
+/// What a range of jobs takes here, with its copies.
+const RANGE_BYTES: usize = 400;
 /// Enough for about 300,000 ranges of jobs.
 const PLAN_BYTES_MAX: usize = 8 * MIB;
 
@@ -138,6 +146,15 @@ async fn page(
     Ok(Page { is_incomplete: true, ..page })
 }
 
+/// Waits for the memory for the ranges of so many jobs. It is from the pool whose holders may call
+/// the node.
+async fn reserve(call: &Call, jobs: u64) -> Result<Reservation, Problem> {
+    let ranges = ANSWER_RANGES + jobs.min(DEAD_RANGES_MAX);
+    let mut memory = call.gateway.memory.uploads.reservation();
+    memory.resize(ranges as usize * RANGE_BYTES).await?;
+    Ok(memory)
+}
+
 pub async fn list(mut call: Call) -> HttpResult {
     let queue = call.name_in_path_or_query("queue")?;
     let state = call.query.choice("state", STATES)?;
@@ -165,16 +182,20 @@ pub async fn list(mut call: Call) -> HttpResult {
         )));
     }
     let client = &call.caller.client;
-    let needs_all = is_newest_first || reason.is_some() || filter.needs_records();
+    let needed = if filter.needs_records() { enough.max(SEARCHED_MAX) } else { enough };
+    let _memory = reserve(&call, needed).await?;
     let admin = call.admin();
-    let find =
-        |state| Known::find(&admin, &queue, state, if needs_all { u64::MAX } else { enough });
+    let find = |state| Known::find(&admin, &queue, state, needed);
     let (mut known, mut left_out) = match state {
+        "dead" if is_newest_first || reason.is_some() => {
+            let others_max = if reason.is_some() { 0 } else { needed as usize };
+            (Known::find_newest(&admin, &queue, others_max).await?, None)
+        }
         "delayed" if order == "due" => {
             Known::find_delayed(client, &queue, Delayed::Soonest(enough as u32)).await?
         }
         "delayed" => {
-            let ranges = if needs_all { RANGES_MAX } else { RANGES_MAX.min(enough as usize) };
+            let ranges = RANGES_MAX.min(needed as usize);
             Known::find_delayed(client, &queue, Delayed::First(ranges)).await?
         }
         "ready" => (Known::find_ready(client, &queue).await?, None),
@@ -232,6 +253,12 @@ async fn change(mut call: Call, goal: Goal, overwrites: bool) -> HttpResult {
             "reason chooses among all dead jobs: it needs all=true, and no state=delayed",
         ));
     }
+    let count = if goal.is_of_delayed() {
+        RANGES_MAX as u64
+    } else {
+        call.admin().describe_queue(&queue).await?.dead_waiting.unwrap_or(DEAD_RANGES_MAX)
+    };
+    let _memory = reserve(&call, count).await?;
     let mut plan = None;
     if is_planned && !is_dry_run {
         let body: PlanJson = parsed_within(&mut call, PLAN_BYTES_MAX).await?;

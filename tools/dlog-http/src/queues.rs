@@ -117,7 +117,8 @@ pub struct ReceiptsJson {
 pub async fn list(mut call: Call) -> HttpResult {
     let listing = Listing::take(&mut call.query, &["name"])?;
     let admin = call.admin();
-    let mut groups = dlog_jobs::without_bookkeeping(&admin, admin.list_groups().await?).await;
+    let mut groups =
+        dlog_jobs::without_bookkeeping(&admin, admin.list_group_names(None).await?).await;
     groups.retain(|group| group.kind == KIND);
     let mut total = listing.select(&mut groups, |group| &group.group);
     groups.truncate(listing.limit as usize);

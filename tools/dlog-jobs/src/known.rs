@@ -23,14 +23,24 @@ pub struct Known {
     pub(crate) are_delayed: bool,
     /// For ready jobs: what their queue reads, and the longest delay that it allows.
     pub(crate) of_ready: Option<(dlog_client::Isolation, std::time::Duration)>,
-    /// Whether there are more delayed jobs than were asked for.
+    /// Whether there are more jobs than were asked for.
     pub has_more: bool,
+    /// The dead jobs without a known reason that [`Known::find_newest`] has left out.
+    pub(crate) left_out: u64,
     /// The number of jobs in topics that the caller may not see.
     pub hidden: u64,
     /// Whether the queue takes some of its delayed jobs for ready ones.
     pub(crate) has_unexamined: bool,
     /// Below level 8, if the queue has a dead-letter topic.
     pub(crate) old_progress: Option<OldProgress>,
+}
+
+#[derive(Clone, Copy)]
+struct Wanted {
+    /// The number of jobs after which no further page is read.
+    enough: u64,
+    /// See [`Known::find_newest`].
+    others_max: usize,
 }
 
 impl Known {
@@ -41,9 +51,28 @@ impl Known {
         state: JobState,
         enough: u64,
     ) -> Result<Known, Error> {
+        Known::read(admin, queue, state, Wanted { enough, others_max: usize::MAX }).await
+    }
+
+    /// The dead jobs whose deaths the queue remembers, and at least the newest `others_max` ranges
+    /// of the others. It never holds many more.
+    pub async fn find_newest(
+        admin: &Admin,
+        queue: &str,
+        others_max: usize,
+    ) -> Result<Known, Error> {
+        Known::read(admin, queue, JobState::Dead, Wanted { enough: u64::MAX, others_max }).await
+    }
+
+    async fn read(
+        admin: &Admin,
+        queue: &str,
+        state: JobState,
+        wanted: Wanted,
+    ) -> Result<Known, Error> {
         let mut known = Known { queue: queue.to_owned(), ..Known::default() };
         // Letters come first, since their jobs join the others when they expire.
-        let has_letters = state == JobState::Dead && known.find_letters(admin, enough).await?;
+        let has_letters = state == JobState::Dead && known.find_letters(admin, wanted).await?;
         let mut from = None;
         let mut count = 0;
         loop {
@@ -56,14 +85,16 @@ impl Known {
             count += page.jobs.iter().map(length).sum::<u64>();
             known.jobs.extend(page.jobs);
             (known.hidden, from) = (known.hidden + page.hidden, page.next);
-            if from.is_none() || count >= enough {
+            known.drop_older(wanted.others_max);
+            if from.is_none() || count >= wanted.enough {
+                known.has_more |= from.is_some();
                 return Ok(known);
             }
         }
     }
 
     /// Returns whether the queue can have letters.
-    async fn find_letters(&mut self, admin: &Admin, enough: u64) -> Result<bool, Error> {
+    async fn find_letters(&mut self, admin: &Admin, wanted: Wanted) -> Result<bool, Error> {
         let mut from = None;
         let mut tails = Vec::new();
         let mut tails_are_empty = false;
@@ -87,7 +118,9 @@ impl Known {
             }
             self.deaths.extend(page.deaths);
             (self.hidden, from) = (self.hidden + page.hidden, page.next);
-            if from.is_none() || count >= enough {
+            self.drop_older(wanted.others_max);
+            if from.is_none() || count >= wanted.enough {
+                self.has_more |= from.is_some();
                 self.add_tails(tails, tails_are_empty);
                 return Ok(true);
             }

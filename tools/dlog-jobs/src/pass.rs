@@ -230,7 +230,7 @@ impl<'a> Pass<'a> {
             ));
         }
         for topic in sender.written {
-            let Ok(groups) = change.client.admin().list_groups_of(&topic).await else {
+            let Ok(groups) = change.client.admin().list_group_names(Some(&topic)).await else {
                 report.other_readers.insert(format!("unknown readers of {topic}"));
                 continue;
             };

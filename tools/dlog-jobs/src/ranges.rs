@@ -18,6 +18,16 @@ impl Offsets {
         named
     }
 
+    /// The offsets of ranges that may overlap.
+    pub fn of_union<'a>(ranges: impl Iterator<Item = &'a JobRange>) -> Offsets {
+        let mut union = Offsets::default();
+        for range in ranges {
+            let [_, new] = union.divide(range);
+            new.iter().for_each(|it| union.insert(&it.topic, it.partition, it.first..it.end));
+        }
+        union
+    }
+
     pub fn insert(&mut self, topic: &str, partition: u32, offsets: Range<u64>) {
         if !offsets.is_empty() {
             self.0
@@ -35,6 +45,13 @@ impl Offsets {
 
     pub fn has_first_of(&self, range: &JobRange) -> bool {
         self.contains(&range.topic, range.partition, range.first)
+    }
+
+    /// Whether the range has an offset of the set.
+    pub fn has_any_of(&self, range: &JobRange) -> bool {
+        let before_end = (range.partition, 0)..(range.partition, range.end);
+        let last = self.0.get(&range.topic).and_then(|ranges| ranges.range(before_end).next_back());
+        last.is_some_and(|(_, end)| *end > range.first)
     }
 
     /// The parts of a range that are in the set, and the others.

@@ -1,7 +1,7 @@
 //! Matches a queue's dead jobs with the reasons of its newest deaths.
 
 use crate::Known;
-use crate::ranges::{length, pair, part};
+use crate::ranges::{Offsets, length, pair, part};
 use dlog_client::v1::{Death, JobRange};
 use dlog_core::text::escape;
 use std::cmp::Reverse;
@@ -45,6 +45,13 @@ struct Matched<'a> {
     others: Vec<Neighbours>,
 }
 
+/// Takes out all but the `count` ranges with the highest `offset`. One without an offset stays.
+fn split_older<T>(ranges: &mut Vec<T>, count: usize, offset: impl Fn(&T) -> Option<u64>) -> Vec<T> {
+    ranges.sort_by_cached_key(|range| offset(range).map(Reverse));
+    let staying = ranges.partition_point(|range| offset(range).is_none());
+    ranges.split_off(ranges.len().min(staying + count))
+}
+
 impl Known {
     /// The jobs that it knows without reading a letter, by their places.
     pub(crate) fn neighbours(&self) -> impl Iterator<Item = Neighbours> {
@@ -70,10 +77,29 @@ impl Known {
         }
         let mut counts = Vec::from_iter(by_reason);
         counts.sort_by_key(|(_, count)| Reverse(*count));
-        Reasons {
-            counts,
-            without: others.iter().map(|it| &it.jobs).chain(&self.counted).map(length).sum(),
+        let others = others.iter().map(|it| &it.jobs).chain(&self.counted);
+        Reasons { counts, without: self.left_out + others.map(length).sum::<u64>() }
+    }
+
+    /// Keeps the jobs with deaths, and of each other kind the first `others_max` ranges that
+    /// [`Known::newest_first`] would give.
+    pub(crate) fn drop_older(&mut self, others_max: usize) {
+        let counts = [self.jobs.len(), self.remembered.len(), self.counted.len()];
+        if counts.into_iter().all(|count| count <= others_max) {
+            return;
         }
+        let died = Offsets::of_union(self.deaths.iter().filter_map(|death| death.jobs.as_ref()));
+        let jobs = split_older(&mut self.jobs, others_max, |jobs| {
+            (!died.has_any_of(jobs)).then_some(jobs.first)
+        });
+        let remembered = split_older(&mut self.remembered, others_max, |range| {
+            let has_death = range.jobs.as_ref().is_some_and(|jobs| died.has_any_of(jobs));
+            if has_death { None } else { range.letters.as_ref().map(|letters| letters.first) }
+        });
+        let counted = self.counted.split_off(others_max.min(self.counted.len()));
+        let dropped = jobs.iter().chain(remembered.iter().flat_map(|it| &it.jobs)).chain(&counted);
+        self.left_out += dropped.map(length).sum::<u64>();
+        self.has_more |= self.left_out > 0;
     }
 
     /// Leaves only the jobs that have died for this reason. Says what it has left out without

@@ -1,8 +1,8 @@
 //! `dlog apply`: gives a cluster the topics, queues and users that a file declares.
 //!
 //! It compares every object and checks every change first, so a mistake in the file changes
-//! nothing. The changes are the requests of the other commands, and each object's are made
-//! separately.
+//! nothing. The changes are the requests of the other commands. Each object's are made separately,
+//! and many objects at once.
 
 mod difference;
 mod exact;
@@ -28,10 +28,14 @@ use file::Source;
 use futures_util::{StreamExt, stream};
 use inventory::Inventory;
 use queue_check::Changing;
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// A comparison can wait seconds for a node that doesn't answer.
 const COMPARED_AT_ONCE: usize = 16;
+/// Changes in flight share the syncs of the cluster's metadata, and their waits for leaders.
+const CHANGED_AT_ONCE: usize = 128;
 /// After so many changes in a row without an answer, the cluster counts as gone.
 const UNANSWERED_MAX: usize = 2;
 
@@ -87,6 +91,17 @@ enum Change<'a> {
     Topic(topics::Change<'a>),
     Queue(queues::Change<'a>),
     User(users::Change),
+}
+
+impl Change<'_> {
+    /// Whether it may be made at the same time as the next one. A queue needs its topics.
+    fn goes_with(&self, next: &Change<'_>) -> bool {
+        match (self, next) {
+            (Change::Topic(_), Change::Topic(_)) | (Change::Queue(_), Change::Queue(_)) => true,
+            (Change::User(_), Change::User(next)) => !next.affects_caller,
+            _ => false,
+        }
+    }
 }
 
 /// The differences in the order of their changes, and the objects that can't be compared or
@@ -158,6 +173,7 @@ impl<'a> Plan<'a> {
     ) -> anyhow::Result<Plan<'a>> {
         let mut plan = Plan::default();
         let listed = client.admin().list_topics().await.context("can't list the topics")?;
+        let listed = BTreeMap::from_iter(listed.iter().map(|topic| (topic.id, topic)));
         let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
         let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));
         let compared =
@@ -240,20 +256,31 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
 
 /// Stops if the cluster is gone, since each further change would wait for its whole timeout.
 async fn change_all(client: &Client, all: &[Difference<Change<'_>>]) -> anyhow::Result<Exit> {
-    let mut unanswered = 0;
-    let mut skipped = 0;
-    let exit = each(all, async |difference| {
-        if unanswered == UNANSWERED_MAX {
-            skipped += 1;
-            return Ok(());
+    let unanswered = Cell::new(0);
+    let try_change = async |difference| {
+        if unanswered.get() >= UNANSWERED_MAX {
+            return None;
         }
         let changed = change(client, difference).await;
         let error = changed.as_ref().err().and_then(|error| error.downcast_ref());
         let is_unanswered = error.is_some_and(|error: &dlog_client::Error| {
             matches!(error.code(), ErrorCode::Timeout | ErrorCode::Unavailable)
         });
-        unanswered = if is_unanswered { unanswered + 1 } else { 0 };
-        changed
+        unanswered.set(if is_unanswered { unanswered.get() + 1 } else { 0 });
+        Some(changed)
+    };
+    let together = stream::iter(all.chunk_by(|one, next| one.change.goes_with(&next.change)));
+    let mut results =
+        together.flat_map(|some| stream::iter(some).map(&try_change).buffered(CHANGED_AT_ONCE));
+    let mut skipped = 0;
+    let exit = each(all, async |difference| {
+        let Some(changed) = results.next().await.flatten() else {
+            skipped += 1;
+            return Ok(());
+        };
+        let nodes_behind = changed?;
+        difference.lines().for_each(out::note);
+        crate::access::check_confirmed(&nodes_behind)
     })
     .await?;
     if skipped > 0 {
@@ -264,16 +291,17 @@ async fn change_all(client: &Client, all: &[Difference<Change<'_>>]) -> anyhow::
     Ok(exit)
 }
 
-async fn change(client: &Client, difference: &Difference<Change<'_>>) -> anyhow::Result<()> {
-    let mut nodes_behind = Vec::new();
+/// Returns the nodes that haven't confirmed a revocation.
+async fn change(
+    client: &Client,
+    difference: &Difference<Change<'_>>,
+) -> anyhow::Result<Vec<String>> {
     let changed = match &difference.change {
-        Change::Topic(change) => change.apply(client).await,
-        Change::Queue(change) => change.apply(client).await,
-        Change::User(change) => change.apply(client).await.map(|behind| nodes_behind = behind),
+        Change::Topic(change) => change.apply(client).await.map(|()| Vec::new()),
+        Change::Queue(change) => change.apply(client).await.map(|()| Vec::new()),
+        Change::User(change) => change.apply(client).await,
     };
-    changed.with_context(|| format!("can't apply {}", difference.object))?;
-    difference.lines().for_each(out::note);
-    crate::access::check_confirmed(&nodes_behind)
+    changed.with_context(|| format!("can't apply {}", difference.object))
 }
 
 #[cfg(test)]

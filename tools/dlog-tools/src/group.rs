@@ -1,5 +1,6 @@
 //! `dlog group`: shows and changes consumer groups, including those of Kafka clients.
 
+mod idle;
 mod losses;
 mod members;
 mod seek;
@@ -33,7 +34,7 @@ pub enum GroupCommand {
     RemoveMember(members::RemoveArgs),
     /// Delete groups and their committed offsets; records are not affected
     #[command(visible_alias = "rm")]
-    Delete(DeleteArgs),
+    Delete(idle::DeleteGroupsArgs),
 }
 
 #[derive(clap::Args, Debug)]
@@ -118,7 +119,7 @@ pub(super) fn run_for(command: GroupCommand, kind: Kind) -> anyhow::Result<Exit>
         GroupCommand::RemoveMember(args) => {
             runtime::run_change("`dlog group describe GROUP --members`", members::remove(args))
         }
-        GroupCommand::Delete(args) => delete(args, kind),
+        GroupCommand::Delete(args) => idle::delete(args),
     }
 }
 
@@ -190,7 +191,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-fn delete(args: DeleteArgs, kind: Kind) -> anyhow::Result<Exit> {
+pub(super) fn delete(args: DeleteArgs, kind: Kind) -> anyhow::Result<Exit> {
     let topics: Vec<String> = args.topic.iter().map(|topic| topic.as_str().to_owned()).collect();
     if !args.confirm.yes {
         let named: String = topics.iter().map(|topic| text::flag("--topic", topic) + " ").collect();

@@ -203,9 +203,7 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
         QueueCommand::Seek(args) => {
             group::run_for(group::GroupCommand::Seek(args), group::Kind::Queue)
         }
-        QueueCommand::Delete(args) => {
-            group::run_for(group::GroupCommand::Delete(args), group::Kind::Queue)
-        }
+        QueueCommand::Delete(args) => group::delete(args, group::Kind::Queue),
         QueueCommand::Describe(args) => runtime::run_until_interrupted(describe(args)),
         QueueCommand::Jobs(args) => runtime::run_until_interrupted(listing::list(args)),
         QueueCommand::Retry { dead, delayed: true, confirm, .. } => dead::hurry(&dead, confirm),

@@ -33,8 +33,9 @@ struct Unknown {
 impl Queues {
     pub async fn find(client: &Client) -> Queues {
         let admin = &client.admin();
-        let list =
-            async { Ok(dlog_jobs::without_bookkeeping(admin, admin.list_groups().await?).await) };
+        let list = async {
+            Ok(dlog_jobs::without_bookkeeping(admin, admin.list_group_names(None).await?).await)
+        };
         let mut groups = match in_time(list).await {
             Ok(groups) => groups,
             Err(why) => return Queues(vec![Err(Unknown { who: "a queue".into(), why })]),

@@ -142,6 +142,7 @@ impl Topics {
             }
         }
         if before != (partition.preferred, partition.chosen) {
+            self.load.hand_over(before.0.node(), partition.preferred.node());
             put_partition(partition, changes);
         }
     }

@@ -51,8 +51,8 @@ impl ServeArgs {
         let mut places = self.places.clone();
         let Some(path) = &self.config else { return Ok((self, places)) };
         let shown = path.display();
-        let text =
-            std::fs::read(path).with_context(|| format!("can't read the config file {shown}"))?;
+        let text = dlog_protocol::files::read(path)
+            .with_context(|| format!("can't read the config file {shown}"))?;
         let values = values(text).with_context(|| format!("the config file {shown} is invalid"))?;
         for key in values.keys() {
             places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));

@@ -130,10 +130,9 @@ impl Members {
                 epoch: member.epoch,
                 is_classic: false,
                 rack: member.rack.clone(),
-                subscription: Subscription {
-                    names: member.topics.clone(),
-                    ..Subscription::default()
-                },
+                is_outgrown: false,
+                subscription: Subscription { names: member.topics.clone(), ..Default::default() }
+                    .into(),
                 owned: member.partitions.clone(),
                 target: member.partitions.clone(),
             }),

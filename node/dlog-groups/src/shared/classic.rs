@@ -9,7 +9,7 @@
 //! Its generation is its epoch. No answer names a leader, so no member assigns.
 
 use super::member::classic::{Classic, by_id};
-use super::{Beat, GROUP_BYTES_MAX, Member, SharedGroup, Subscription};
+use super::{Beat, Member, SharedGroup, Subscription};
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::machine::{Now, Topics};
@@ -92,9 +92,7 @@ impl SharedGroup {
             ..Beat::default()
         };
         let bytes = Member::default().bytes_after(&beat, classic.bytes())?;
-        if self.bytes - known.map_or(0, |member| member.bytes(&id)) + bytes > GROUP_BYTES_MAX {
-            return Err(GroupError::Full);
-        }
+        self.check_room(&beat, bytes, &[&id])?;
 
         self.take_beat(now, beat, Some(classic), replaced, changes);
         self.retarget(now.expiry_base_ms(), changes);
@@ -166,7 +164,7 @@ impl SharedGroup {
     ) -> Option<Subscription> {
         let member = self.members.get(id)?;
         (member.classic.as_ref()?.rights_as_of < topics.as_of())
-            .then(|| member.subscription.clone())
+            .then(|| member.subscription.as_ref().clone())
     }
 
     pub(crate) fn take_rights(&mut self, now: MonotonicTime, rights: Rights, topics: &dyn Topics) {

@@ -13,6 +13,7 @@ use dlog_core::limits::{COMMAND_BYTES_MAX, KIB};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogIndex, MonotonicTime};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A member's rights on its topics are checked at least this often.
@@ -39,7 +40,8 @@ pub(super) struct Member {
     host: String,
     session: Duration,
     rebalance: Duration,
-    pub(super) subscription: Subscription,
+    /// Members with equal subscriptions share one.
+    pub(super) subscription: Arc<Subscription>,
     /// The index of the catalogue in which its topics were looked up.
     as_of: LogIndex,
     pub(super) epoch: i32,
@@ -55,6 +57,7 @@ pub(super) struct Member {
     /// This and the fields below aren't stored.
     pub(super) target: BTreeSet<Partition>,
     look_up_at: MonotonicTime,
+    is_outgrown: bool,
     expires: MonotonicTime,
     release_by: MonotonicTime,
     /// What its last heartbeat says that it owns, until that is answered.
@@ -67,9 +70,12 @@ pub(super) struct Member {
 fn bytes(texts: [&str; 3], optional: [Option<&String>; 2], subscription: &Subscription) -> usize {
     let texts =
         texts.into_iter().map(str::len).chain(optional.into_iter().flatten().map(String::len));
-    let names =
-        subscription.names.iter().chain(&subscription.matches).map(|name| TOPIC_BYTES + name.len());
-    MEMBER_BYTES + subscription.pattern.len() + texts.chain(names).sum::<usize>()
+    let names = bytes_of_names(&subscription.names) + bytes_of_names(&subscription.matches);
+    MEMBER_BYTES + subscription.pattern.len() + texts.sum::<usize>() + names
+}
+
+pub(super) fn bytes_of_names(names: &BTreeSet<String>) -> usize {
+    names.iter().map(|name| TOPIC_BYTES + name.len()).sum()
 }
 
 impl Member {
@@ -100,6 +106,28 @@ impl Member {
             Ok(bytes)
         } else {
             Err(GroupError::Full)
+        }
+    }
+
+    /// Whether a heartbeat of a running member asks for nothing new. Its node may have found further
+    /// topics and partitions.
+    pub(super) fn is_only_renewed_by(&self, beat: &Beat) -> bool {
+        let old = &self.subscription;
+        let is_same = |new: &Subscription| (&new.names, &new.pattern) == (&old.names, &old.pattern);
+        let is_own = |new: &Option<String>, own| new.is_none() || new == own;
+        beat.epoch != JOINS
+            && beat.subscription.as_ref().is_none_or(is_same)
+            && is_own(&beat.rack, &self.rack)
+            && is_own(&beat.instance, &self.instance)
+    }
+
+    /// Lets such a heartbeat keep the member's topics, if the new ones are too many.
+    pub(super) fn bound_lookup(&mut self, beat: &mut Beat) {
+        if beat.subscription.is_some() {
+            self.is_outgrown = self.bytes_after(beat, 0).is_err();
+            if self.is_outgrown {
+                beat.subscription = Some(Subscription::clone(&self.subscription));
+            }
         }
     }
 
@@ -177,7 +205,11 @@ impl Member {
             return false;
         }
         self.as_of = as_of;
-        std::mem::replace(&mut self.subscription, new) != self.subscription
+        let has_changed = new != **old;
+        if has_changed {
+            (self.subscription, self.is_outgrown) = (Arc::new(new), false);
+        }
+        has_changed
     }
 
     /// Takes the next step towards the target, and returns the answer to its heartbeat.
@@ -260,7 +292,8 @@ impl Member {
                 epoch: self.epoch,
                 is_classic: self.classic.is_some(),
                 rack: self.rack.clone(),
-                subscription: self.subscription.clone(),
+                subscription: Arc::clone(&self.subscription),
+                is_outgrown: self.is_outgrown,
                 owned: self.owned.keys().copied().collect(),
                 target: self.target.iter().copied().collect(),
             }),

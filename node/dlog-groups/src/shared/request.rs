@@ -4,6 +4,7 @@ use super::assignor::Assignor;
 use crate::request::Partition;
 use dlog_core::{LogIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The epoch with which a member joins. If it is known already, it loses its partitions.
@@ -45,7 +46,7 @@ pub struct Beat {
 }
 
 /// What a member wants to read. A coordinator knows no catalogue, so its node looks the topics up.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subscription {
     pub names: BTreeSet<String>,
     /// A regular expression for further topics, or nothing.
@@ -80,7 +81,9 @@ pub struct MemberState {
     /// Whether it speaks the classic protocol.
     pub is_classic: bool,
     pub rack: Option<String>,
-    pub subscription: Subscription,
+    pub subscription: Arc<Subscription>,
+    /// Whether it lacks new topics or partitions, because its subscription would be too large.
+    pub is_outgrown: bool,
     /// Those that it has yet to release too.
     pub owned: Vec<Partition>,
     pub target: Vec<Partition>,

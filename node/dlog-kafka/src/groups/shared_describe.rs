@@ -73,9 +73,9 @@ fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseEr
         .with_client_id(member.client.into())
         .with_client_host(member.host.into())
         .with_subscribed_topic_names(
-            shared.subscription.names.into_iter().map(|it| TopicName(it.into())).collect(),
+            shared.subscription.names.iter().cloned().map(|it| TopicName(it.into())).collect(),
         )
-        .with_subscribed_topic_regex(Some(shared.subscription.pattern.into()))
+        .with_subscribed_topic_regex(Some(shared.subscription.pattern.clone().into()))
         .with_assignment(assignment(broker, &shared.owned)?)
         .with_target_assignment(assignment(broker, &shared.target)?)
         .with_member_type(if shared.is_classic { CLASSIC } else { CONSUMER }))

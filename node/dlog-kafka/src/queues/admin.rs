@@ -75,7 +75,7 @@ fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseEr
         .with_client_id(member.client.into())
         .with_client_host(member.host.into())
         .with_subscribed_topic_names(
-            state.subscription.names.into_iter().map(|it| TopicName(it.into())).collect(),
+            state.subscription.names.iter().cloned().map(|it| TopicName(it.into())).collect(),
         )
         .with_assignment(Assignment::default().with_topic_partitions(topics.collect())))
 }

@@ -154,6 +154,7 @@ pub(super) fn refusal(error: &GroupError) -> ErrorDetail {
         }
         GroupError::UnknownGroup => ErrorCode::UnknownGroup,
         GroupError::Setting(_) => ErrorCode::InvalidArgument,
+        GroupError::NoRoom(_) => ErrorCode::UnsafeRefused,
         GroupError::InvalidName | GroupError::Metadata | GroupError::Session | GroupError::Full => {
             ErrorCode::InvalidArgument
         }
@@ -346,9 +347,9 @@ impl GroupApi {
             caller.may(Permission::topic(Operation::Describe, topic))?;
         }
         let mut listed = if self.passes_on {
-            show::list_all(self, topic).await?
+            show::list_all(self, &request).await?
         } else {
-            show::list_here(self, topic).await
+            show::list_here(self, &request).await
         };
         listed.groups.retain(|summary| caller.sees_group(&summary.group));
         Ok(listed)

@@ -83,7 +83,9 @@ struct Files {
 impl Files {
     fn read(dir: &Path) -> anyhow::Result<Files> {
         let unreadable = |name: &str| format!("--certs: can't read {}", dir.join(name).display());
-        let read = |name: &str| std::fs::read(dir.join(name)).with_context(|| unreadable(name));
+        let read = |name: &str| {
+            dlog_protocol::files::read(dir.join(name)).with_context(|| unreadable(name))
+        };
         let read_key = |name: &str| {
             let mode = std::fs::metadata(dir.join(name)).with_context(|| unreadable(name))?.mode();
             ensure!(

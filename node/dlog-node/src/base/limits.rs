@@ -6,7 +6,9 @@ use anyhow::anyhow;
 use dlog_core::{Inodes, memory_limit, units};
 use dlog_memory::Budget;
 use rustix::process::{Resource, getrlimit};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 use std::sync::RwLock;
 
 /// What to do if a thread can't be started.
@@ -20,6 +22,8 @@ const THREADS_FIXED: usize = 20;
 const THREADS_PER_SHARD: usize = 3;
 /// The memory that the manual asks for.
 const MEMORY_BYTES_MIN: u64 = 512 << 20;
+/// The size of the allocator's mappings.
+const ARENA_VARIABLE: &str = "MIMALLOC_ARENA_RESERVE";
 /// A replica has two folders, a segment and its index, and soon a second segment with its index.
 const INODES_PER_REPLICA: u64 = 6;
 
@@ -42,6 +46,22 @@ pub fn check_threads(shards: u16, for_sockets: usize) -> anyhow::Result<()> {
             Err(anyhow!("a node needs {needed} threads and gets {count} ({error}): {MORE_THREADS}"))
         })
     })
+}
+
+/// Starts this program anew with smaller mappings of the allocator, if its address space or data
+/// are limited. mimalloc would take a GiB of that at once, and leave too little for threads. It
+/// reads its settings only at the start.
+pub fn restart_if_memory_is_limited() {
+    let is_limited = |resource| getrlimit(resource).current.is_some();
+    if ![Resource::As, Resource::Data].into_iter().any(is_limited)
+        || std::env::var_os(ARENA_VARIABLE).is_some()
+    {
+        return;
+    }
+    let Ok(program) = std::env::current_exe() else { return };
+    // If that fails, the node may still work as it is.
+    let _ =
+        Command::new(program).args(std::env::args_os().skip(1)).env(ARENA_VARIABLE, "64MiB").exec();
 }
 
 /// Logs the limits at which the system would end the node.

@@ -92,7 +92,7 @@ impl OidcConfig {
                 KeySource::Url(safe_url(url).context("--oidc-jwks")?)
             }
             Some(path) => {
-                let checked = std::fs::read(path)
+                let checked = dlog_protocol::files::read(path)
                     .map_err(Into::into)
                     .and_then(|file| Key::all(&file)?.usable());
                 checked
@@ -101,7 +101,8 @@ impl OidcConfig {
             }
         };
         let read_ca = |path: &Path| -> anyhow::Result<_> {
-            let all = dlog_protocol::tls::certificates("the file", &std::fs::read(path)?)?;
+            let all =
+                dlog_protocol::tls::certificates("the file", &dlog_protocol::files::read(path)?)?;
             Ok(all.iter().map(|der| Certificate::from_der(der)).collect::<Result<_, _>>()?)
         };
         let ca = ca

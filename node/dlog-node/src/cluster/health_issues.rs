@@ -9,6 +9,7 @@ mod groups;
 mod leaders;
 mod links;
 mod listeners;
+mod memory;
 pub mod mirrors;
 mod producers;
 pub mod stalls;
@@ -57,6 +58,7 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let all = all
         .chain(damage::issues(context))
         .chain(groups::issues(context))
+        .chain(memory::issues(context))
         .chain(fullness::issues(context));
     let all = all
         .chain(super::queues::issues(context))

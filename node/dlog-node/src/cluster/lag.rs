@@ -1,26 +1,28 @@
 //! The lag of consumer groups: how many records they have yet to read. All partitions of a topic
 //! count once a group has committed an offset in it, and while a member subscribes to it.
 
-mod activity;
+mod readings;
 
-use super::report::REPORT_TIMEOUT;
+pub(crate) use readings::summaries;
+
 use super::unread::{self, Place};
 use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
-use crate::state::groups::{Groups, TopicLag};
-use activity::Activity;
-use dlog_core::{Offset, PartitionIndex, TopicId};
+use crate::state::groups::{Lags, TopicLag};
+use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::Progress;
-use dlog_groups::request::{CommittedOffset, Listed, Partition};
-use dlog_groups::{Answer, Request, committed_offsets};
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
+use readings::{Reading, Readings};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
+/// About so many offsets are measured at once. Each takes some hundred bytes meanwhile.
+const OFFSETS_AT_ONCE: usize = 20_000;
 /// How often the lag is measured for `/metrics` and the cluster's health.
 pub const MEASURE_EVERY: Duration = Duration::from_secs(10);
 
@@ -47,155 +49,95 @@ impl TopicLag {
     }
 }
 
-/// The committed offsets of each group in each topic.
-type Committed = BTreeMap<(String, TopicId), BTreeMap<PartitionIndex, Offset>>;
+/// Some groups, each in one topic.
+type Part = Vec<((String, TopicId), Reading)>;
 
-/// The states of each queue in the partitions of each topic.
-type Queues = BTreeMap<(String, TopicId), Vec<Progress>>;
-/// A group's topics, and a queue's state in their partitions.
-type Subscription = (BTreeSet<String>, BTreeMap<Partition, Progress>);
+/// A measurement of all groups that begins after this call. Callers share one, so that its memory
+/// doesn't grow with their number.
+pub async fn of_all_topics(context: Arc<NodeContext>) -> Arc<Lags> {
+    let asked = Instant::now();
+    let groups = &context.groups;
+    let _turn = groups.measuring.lock().await;
+    if groups.measurement().began < Some(asked) {
+        let began = Some(Instant::now());
+        let readings = Readings::find(&context, None).await;
+        let offsets: usize = readings.all.values().map(Reading::offset_count).sum();
+        groups.room.note_offsets(offsets as u64);
+        let lags = Lags { began, ..measure(&context, readings).await };
+        *groups.lags.lock().expect("no holder panics") = Arc::new(lags);
+    }
+    groups.measurement()
+}
 
-/// Measures the lag of all groups that this node coordinates, by group and topic. Running groups
-/// come first, and then those that have committed last, so that abandoned ones never hide them.
-/// [`Groups::lags`](crate::state::groups::Groups::lags) returns the result until the next
-/// measurement. Beside it are the groups whose topics are unknown, so that their sums may be too
-/// low.
-pub async fn measure(context: &Arc<NodeContext>) -> (Arc<Vec<TopicLag>>, Vec<String>) {
-    let states = context.groups.led_states(context);
-    let read = move || {
-        let offsets = Vec::from_iter(
-            states.iter().flat_map(|(_, state)| committed_offsets::of_all_groups(&**state)),
+/// Measures the lag of the groups in one topic.
+pub async fn in_topic(context: &Arc<NodeContext>, topic: TopicId) -> Lags {
+    measure(context, Readings::find(context, Some(topic)).await).await
+}
+
+/// The groups that [`in_topic`] would name, without a question to any partition.
+pub async fn readers_of(context: &Arc<NodeContext>, topic: TopicId) -> BTreeSet<String> {
+    let Readings { all, unknown, .. } = Readings::find(context, Some(topic)).await;
+    all.into_keys().map(|(group, _)| group).chain(unknown).collect()
+}
+
+async fn measure(context: &Arc<NodeContext>, readings: Readings) -> Lags {
+    let Readings { all, unknown, outgrown } = readings;
+    let mut left = all.into_iter().peekable();
+    let mut lags = Vec::new();
+    while left.peek().is_some() {
+        let mut part = Part::new();
+        let mut offsets = 0;
+        while let Some(next) = left.next_if(|_| offsets < OFFSETS_AT_ONCE) {
+            offsets += 1 + next.1.offset_count();
+            part.push(next);
+        }
+        // Both take a step for each group and each partition of its topics.
+        let catalogue = context.catalogue();
+        let with_places = move || (places(&catalogue, &part), catalogue, part);
+        let Ok((places, catalogue, part)) = spawn_blocking(with_places).await else { break };
+        let found = unread::find(context, places).await;
+        lags.extend(
+            spawn_blocking(move || sum(&catalogue, part, &found)).await.unwrap_or_default(),
         );
-        let empty_since_ms = states
-            .iter()
-            .flat_map(|(_, state)| committed_offsets::empty_since_ms(&**state))
-            .collect();
-        (committed(offsets.iter().cloned()), Activity::new(offsets, empty_since_ms))
-    };
-    let (mut known, mut activity) = tokio::task::spawn_blocking(read).await.unwrap_or_default();
-    let subscribed = subscribed(context).await;
-    let catalogue = context.catalogue();
-    let mut unknown = Vec::new();
-    let mut queues = Queues::new();
-    for (group, subscription) in subscribed {
-        activity.note_members(&group, subscription.as_ref().map(|(topics, _)| topics));
-        let Some((topics, partitions)) = subscription else {
-            unknown.push(group);
-            continue;
-        };
-        for info in topics.iter().filter_map(|name| catalogue.topic_by_name(name)) {
-            known.entry((group.clone(), info.topic)).or_default();
-        }
-        // The finished jobs after a queue's start are no lag.
-        for ((topic, index), progress) in partitions {
-            known.entry((group.clone(), topic)).or_default().insert(index, Offset(progress.next));
-            queues.entry((group.clone(), topic)).or_default().push(progress);
-        }
     }
-    let found = unread::find(context, places(&catalogue, &known)).await;
-    // This takes a step for each group and each partition of its topics.
-    let lags = tokio::task::spawn_blocking(move || {
-        let mut lags = sum(&catalogue, known, &queues, &found);
-        lags.iter_mut().for_each(|lag| activity.complete(lag, &catalogue, wall_clock().0));
-        lags.sort_by_key(|lag| {
-            Reverse((
-                lag.is_read,
-                (!lag.is_read).then_some(lag.committed_ms),
-                lag.lost,
-                lag.records,
-            ))
-        });
-        lags
+    lags.sort_by_key(|lag| {
+        Reverse((lag.is_read, (!lag.is_read).then_some(lag.committed_ms), lag.lost, lag.records))
     });
-    let lags = Arc::new(lags.await.unwrap_or_default());
-    *context.groups.lags.lock().expect("no holder panics") = Arc::clone(&lags);
-    (lags, unknown)
-}
-
-/// Each group with the topics of its members, if it tells them in time. One that hangs in its first
-/// records has committed nothing.
-async fn subscribed(context: &Arc<NodeContext>) -> Vec<(String, Option<Subscription>)> {
-    let mut asked = JoinSet::new();
-    for Listed { group, is_queue, .. } in Groups::list_here(context, None)
-        .await
-        .into_values()
-        .flatten()
-        .filter(|it| it.members > 0 || it.is_queue)
-    {
-        let context = Arc::clone(context);
-        asked.spawn(async move {
-            let ask = async {
-                if is_queue {
-                    return super::queues::status(&context, &group)
-                        .await
-                        .map(|it| (it.definition.topics, it.partitions));
-                }
-                match context.ask_group(&group, Request::Describe { group: group.clone() }).await {
-                    Ok(Ok(Answer::Described(described))) => {
-                        Some((described.topics(), BTreeMap::new()))
-                    }
-                    _ => None,
-                }
-            };
-            let subscription = tokio::time::timeout(REPORT_TIMEOUT, ask).await.ok().flatten();
-            (group, subscription)
-        });
-    }
-    asked.join_all().await
-}
-
-fn committed(positions: impl Iterator<Item = (String, Partition, CommittedOffset)>) -> Committed {
-    let mut committed = Committed::new();
-    for (group, (topic, index), position) in positions {
-        if let Some(offset) = position.next_offset() {
-            committed.entry((group, topic)).or_default().insert(index, offset);
-        }
-    }
-    committed
+    Lags { began: None, by_topic: Arc::new(lags), unknown, outgrown }
 }
 
 /// The offsets whose unread records [`sum`] needs. A partition that a group hasn't begun is unread
 /// from offset 0.
-fn places(catalogue: &Catalogue, committed: &Committed) -> BTreeSet<Place> {
+fn places(catalogue: &Catalogue, part: &Part) -> BTreeSet<Place> {
     let mut places = BTreeSet::new();
-    let mut with_unstarted = BTreeSet::new();
-    for ((_, topic), offsets) in committed {
-        let place = |(index, offset): (&PartitionIndex, &Offset)| {
-            Some((catalogue.partition(*topic, *index)?.log, *offset))
-        };
-        places.extend(offsets.iter().filter_map(place));
-        if catalogue.partitions_of(*topic).any(|info| !offsets.contains_key(&info.index)) {
-            with_unstarted.insert(*topic);
+    for ((_, topic), reading) in part {
+        for info in catalogue.partitions_of(*topic) {
+            places.insert((info.log, reading.offset(info.index).unwrap_or(Offset::ZERO)));
         }
     }
-    let partitions = with_unstarted.into_iter().flat_map(|topic| catalogue.partitions_of(topic));
-    places.extend(partitions.map(|info| (info.log, Offset::ZERO)));
     places
 }
 
 /// Deleted topics are skipped. Their committed offsets expire soon.
-fn sum(
-    catalogue: &Catalogue,
-    committed: Committed,
-    queues: &Queues,
-    found: &BTreeMap<Place, UnreadRecords>,
-) -> Vec<TopicLag> {
+fn sum(catalogue: &Catalogue, part: Part, found: &BTreeMap<Place, UnreadRecords>) -> Vec<TopicLag> {
     let mut lags = Vec::new();
-    for ((group, topic), offsets) in committed {
+    for ((group, topic), reading) in part {
         let Some(info) = catalogue.topic(topic) else { continue };
-        let handed_out = queues.get(&(group.clone(), topic)).map_or(&[][..], Vec::as_slice);
+        let handed_out = || reading.jobs.values();
         let mut lag = TopicLag {
             group,
             topic: info.name.to_string(),
-            records: handed_out.iter().map(Progress::unfinished).sum(),
-            since_ms: handed_out
-                .iter()
+            records: handed_out().map(Progress::unfinished).sum(),
+            since_ms: handed_out()
                 .filter_map(|progress| super::queues::ready_since_ms(progress, None))
                 .min(),
+            is_read: reading.is_read,
+            committed_ms: reading.stored.as_ref().map_or(0, |stored| stored.committed_ms),
+            expires_ms: reading.expires_ms(catalogue, wall_clock().0),
             ..TopicLag::default()
         };
         for partition in catalogue.partitions_of(topic) {
-            let offset = offsets.get(&partition.index).copied();
+            let offset = reading.offset(partition.index);
             lag.add(offset, found.get(&(partition.log, offset.unwrap_or(Offset::ZERO))));
         }
         lags.push(lag);
@@ -207,13 +149,16 @@ fn sum(
 pub async fn keep_measuring(context: Arc<NodeContext>) {
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
-        measure(&context).await;
+        of_all_topics(Arc::clone(&context)).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use dlog_core::PartitionIndex;
+    use dlog_groups::committed_offsets::TopicOffsets;
+    use dlog_groups::request::CommittedOffset;
 
     #[test]
     fn what_was_deleted_unread_is_lost_and_no_lag() {
@@ -249,17 +194,16 @@ mod tests {
     fn partitions_without_an_offset_count_from_their_log_start() {
         let catalogue = crate::testing::catalogue();
         let topic = catalogue.topic_by_name("a").expect("two partitions").topic;
-        let at = |group: &str, index, offset| {
-            (
-                group.to_owned(),
-                (topic, PartitionIndex(index)),
-                CommittedOffset { offset, ..CommittedOffset::default() },
-            )
+        let reading = |group: &str, offsets: &[i64]| {
+            let mut stored = TopicOffsets::default();
+            for (index, &offset) in (0..).zip(offsets) {
+                stored
+                    .add(PartitionIndex(index), &CommittedOffset { offset, ..Default::default() });
+            }
+            let stored = Some(Arc::new(stored));
+            ((group.to_owned(), topic), Reading { stored, ..Reading::default() })
         };
-        let known = committed(
-            [at("early", 0, 8), at("half", 0, 8), at("half", 1, -1), at("reset", 0, -1)]
-                .into_iter(),
-        );
+        let known = vec![reading("early", &[8]), reading("half", &[8, -1])];
         let unread = UnreadRecords { log_start: 3, high_watermark: 10, ..UnreadRecords::default() };
         let found = places(&catalogue, &known).into_iter().map(|place| (place, unread)).collect();
         let lag = |group: &str| TopicLag {
@@ -269,6 +213,6 @@ mod tests {
             lacks_time: true,
             ..TopicLag::default()
         };
-        assert_eq!(sum(&catalogue, known, &Queues::new(), &found), [lag("early"), lag("half")]);
+        assert_eq!(sum(&catalogue, known, &found), [lag("early"), lag("half")]);
     }
 }

@@ -81,6 +81,8 @@ pub async fn local_report(
         level: dlog_replication::LEVEL,
         direct_address,
         room_replicas: crate::base::limits::room_for_replicas(&context.config.data_dir),
+        memory_bytes: context.config.memory.bytes(),
+        replicas_max: Some(context.config.memory.replicas_max()),
         replicas: wanted.iter().filter_map(replica).collect(),
         ..if request.replicas_only { NodeReportResponse::default() } else { totals(context) }
     }

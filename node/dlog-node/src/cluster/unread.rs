@@ -18,6 +18,10 @@ const WAIT_MAX: Duration = Duration::from_millis(300);
 /// after which the asking node gives up.
 const CONFIRMED_WITHIN: Duration = Duration::from_millis(800);
 
+/// The most bytes that one call reads for the times of records. Later calls get the other times,
+/// since a replica remembers those that it has read.
+const READ_BYTES_MAX: usize = 256 * dlog_core::limits::MIB;
+
 /// A log, and the next offset to read.
 pub type Place = (LogId, Offset);
 
@@ -55,8 +59,11 @@ pub async fn here(context: &NodeContext, places: Vec<LogPlace>) -> Vec<UnreadRec
     }
     let context = context.clone();
     let read = move || {
+        let mut bytes_left = READ_BYTES_MAX;
         led.into_iter()
-            .map(|(reader, place, passed)| behind(&context, &reader, place, passed))
+            .map(|(reader, place, passed)| {
+                behind(&context, &reader, place, passed, &mut bytes_left)
+            })
             .collect()
     };
     // Reading the time stamps from disk would block the runtime.
@@ -69,6 +76,7 @@ fn behind(
     reader: &PartitionReader,
     place: LogPlace,
     passed: Offset,
+    bytes_left: &mut usize,
 ) -> UnreadRecords {
     let handle = &reader.replica;
     let log_start = handle.log_start();
@@ -76,7 +84,8 @@ fn behind(
     let next = Offset(place.offset).max(log_start);
     // Markers and aborted records behind the first unread record count, since it would take too
     // long to find them.
-    let (first, since) = reader.blocking_first_visible(next.max(passed)..high_watermark);
+    let (first, since) =
+        reader.blocking_first_visible(next.max(passed)..high_watermark, bytes_left);
     let offsets = high_watermark.0.saturating_sub(next.0);
     // If the records can't be counted, every offset counts, so that lag is never too low.
     let records = if offsets > 0 {

@@ -65,6 +65,8 @@ pub struct NodeContext {
     pub(crate) tables: Arc<Tables>,
     pub(crate) oversized: Arc<super::oversized::Oversized>,
     pub(crate) leaderships: Arc<super::leaderships::Leaderships>,
+    /// Held while a request makes partitions that could fill a node.
+    pub(crate) placing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) lost_nodes: Arc<super::lost_nodes::LostNodes>,
     /// When a consumer of this node's rack last fetched from a follower here.
     pub(crate) rack_read_at: Arc<std::sync::Mutex<Option<std::time::Instant>>>,

@@ -6,6 +6,7 @@ mod deleted_topics;
 pub(crate) mod lists;
 mod measured;
 mod offset_expiry;
+pub(crate) mod room;
 pub mod states;
 pub(crate) mod waiting;
 
@@ -33,7 +34,10 @@ pub struct Groups {
     queues: Mutex<BTreeMap<ReplicaId, mpsc::UnboundedSender<Asked>>>,
     /// For each log, the term in which this node led it and caught up with group 0.
     pub(crate) caught_up: Mutex<BTreeMap<LogId, Term>>,
-    pub(crate) lags: Mutex<Arc<Vec<TopicLag>>>,
+    pub(crate) lags: Mutex<Arc<Lags>>,
+    /// Held while the lag of all groups is measured.
+    pub(crate) measuring: tokio::sync::Mutex<()>,
+    pub(crate) room: Arc<room::Room>,
     pub(crate) busy: Mutex<Arc<Vec<Described>>>,
     pub(crate) described_queues: Mutex<Arc<Vec<MeasuredQueue>>>,
     /// By queue and partition.
@@ -43,6 +47,19 @@ pub struct Groups {
     pub(crate) cuts: cuts::CutQueue,
     took_over: watch::Sender<MonotonicTime>,
     led: Arc<lists::Led>,
+}
+
+/// One measurement of the groups that this node coordinates.
+#[derive(Debug, Default)]
+pub struct Lags {
+    pub began: Option<tokio::time::Instant>,
+    /// Running groups come first, and then those that have committed last, so that abandoned ones
+    /// never hide them.
+    pub by_topic: Arc<Vec<TopicLag>>,
+    /// The groups whose topics are unknown, so that their sums may be too low.
+    pub unknown: Vec<String>,
+    /// The groups with a member whose subscription has no room for its new topics.
+    pub outgrown: Vec<String>,
 }
 
 /// The lag of a group in a topic.
@@ -82,6 +99,8 @@ impl Groups {
             queues,
             caught_up,
             lags,
+            measuring: Default::default(),
+            room: Arc::default(),
             busy,
             described_queues: Mutex::default(),
             backlogs: Mutex::default(),
@@ -95,6 +114,10 @@ impl Groups {
 
     /// The lag of the groups that this node coordinates, as last measured.
     pub fn lags(&self) -> Arc<Vec<TopicLag>> {
+        Arc::clone(&self.measurement().by_topic)
+    }
+
+    pub(crate) fn measurement(&self) -> Arc<Lags> {
         Arc::clone(&self.lags.lock().expect("no holder panics"))
     }
 
@@ -170,6 +193,7 @@ impl Groups {
             clock_agreement: Arc::clone(&context.clock_agreement),
             took_over: self.took_over.clone(),
             led: Arc::clone(&self.led),
+            room: Arc::clone(&self.room),
             expire_every: context.config.expiry_check_interval,
             expiry: Arc::default(),
         };
@@ -201,6 +225,9 @@ impl NodeContext {
         group: &str,
         request: Request,
     ) -> Result<Result<Answer, GroupError>, ErrorDetail> {
+        if let Some(refusal) = room::refusal(self, group, &request).await? {
+            return Ok(Err(refusal));
+        }
         let before = self.catalogue();
         let mut topics = deleted_topics::stored_by(&request);
         let joiner = waiting::Joiner::of(&request);

@@ -141,6 +141,11 @@ impl ClusterView {
         self.nodes.iter().filter(|(_, report)| report.is_some()).map(|(node, _)| *node).collect()
     }
 
+    /// The reports of the nodes that have answered.
+    pub fn reports(&self) -> impl Iterator<Item = &NodeReportResponse> {
+        self.alive().into_iter().filter_map(|node| self.node(node))
+    }
+
     /// The planner's view of partitions and nodes. The caller passes the nodes that are `away`,
     /// since one round of reports can't show that.
     pub fn seen(&self, away: BTreeSet<NodeId>) -> Seen {

@@ -28,7 +28,8 @@ impl Ranges {
     /// What is wrong with it.
     pub fn parse(text: &str) -> Result<Ranges, String> {
         if let Some(path) = text.strip_prefix('@') {
-            let read = std::fs::read_to_string(path)
+            let read = std::fs::File::open(path)
+                .and_then(dlog_protocol::files::read_list_to_string)
                 .map_err(|error| format!("can't read {path}: {error}"))?;
             return Ranges::parse(read.trim());
         }

@@ -351,6 +351,7 @@ mod tests {
             state: 4,
             members: 1,
             lag_records: Some(5),
+            idle_since_ms: None,
             topic: String::new(),
             shared: false,
         };

@@ -14,25 +14,42 @@ pub fn print(headings: &[&str], rows: &[Vec<String>]) -> anyhow::Result<()> {
 /// The text of a table, each line ended. Cells are escaped, so a row is one line. Widths are in
 /// terminal columns: a Chinese character takes two, and a combining accent none.
 pub fn render(headings: &[&str], rows: &[Vec<String>]) -> String {
-    let mut widths: Vec<usize> = headings.iter().map(|h| escape(h).width()).collect();
-    for row in rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(escape(cell).width());
-        }
+    Table::new(headings).render(rows)
+}
+
+/// A table that is printed in parts, since its rows may not fit into memory. A later part widens
+/// the columns that are too narrow for it.
+pub struct Table {
+    /// `None` once they are printed.
+    headings: Option<Vec<String>>,
+    widths: Vec<usize>,
+}
+
+impl Table {
+    pub fn new(headings: &[&str]) -> Table {
+        let widths = vec![0; headings.len()];
+        Table { headings: Some(headings.iter().map(|it| (*it).to_owned()).collect()), widths }
     }
-    let line = |cells: &mut dyn Iterator<Item = &str>| {
-        let mut text = String::new();
-        for (cell, width) in cells.map(escape).zip(&widths) {
-            text.push_str(&cell);
-            text.extend(std::iter::repeat_n(' ', width + 2 - cell.width()));
+
+    /// The text of the next rows. That of the first ones begins with the headings.
+    pub fn render(&mut self, rows: &[Vec<String>]) -> String {
+        let headings = self.headings.take();
+        let lines = || headings.iter().chain(rows);
+        for row in lines() {
+            for (width, cell) in self.widths.iter_mut().zip(row) {
+                *width = (*width).max(escape(cell).width());
+            }
         }
-        format!("{}\n", text.trim_end())
-    };
-    let mut out = line(&mut headings.iter().copied());
-    for row in rows {
-        out.push_str(&line(&mut row.iter().map(String::as_str)));
+        let line = |cells: &Vec<String>| {
+            let mut text = String::new();
+            for (cell, width) in cells.iter().map(|cell| escape(cell)).zip(&self.widths) {
+                text.push_str(&cell);
+                text.extend(std::iter::repeat_n(' ', width + 2 - cell.width()));
+            }
+            format!("{}\n", text.trim_end())
+        };
+        lines().map(line).collect()
     }
-    out
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ impl Settings {
     /// # Errors
     /// What is wrong in the file. No value is quoted but a path.
     pub fn read(path: &Path) -> anyhow::Result<Settings> {
-        let file = Properties(properties::parse(&std::fs::read(path)?)?);
+        let file = Properties(properties::parse(&dlog_protocol::files::read(path)?)?);
         let protocol = file.get(&["security.protocol"]).unwrap_or("PLAINTEXT").to_ascii_uppercase();
         let known = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
         ensure!(
@@ -143,7 +143,8 @@ impl Properties {
             return Ok(None);
         };
         ensure!(!path.contains("-----"), "{key} must name a file");
-        let file = std::fs::read(path).with_context(|| format!("can't read {key}, {path}"))?;
+        let file = dlog_protocol::files::read(path)
+            .with_context(|| format!("can't read {key}, {path}"))?;
         let path = quote(path);
         let command = match key {
             _ if str::from_utf8(&file).is_ok() => return Ok(Some(file)),

@@ -5,19 +5,19 @@ use anyhow::Context;
 use dlog_core::text::escape;
 use dlog_format::exit::ExitError;
 use dlog_format::spelling;
+use dlog_protocol::files::read_list;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::Read;
 use std::path::Path;
+use std::rc::Rc;
 use toml::de::{DeTable, DeValue};
 
 /// Returns the file's name for messages, and its text.
 pub fn read(path: &Path) -> anyhow::Result<(String, String)> {
     let (name, read) = if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        ("standard input".to_owned(), std::io::stdin().read_to_end(&mut bytes).map(|_| bytes))
+        ("standard input".to_owned(), read_list(std::io::stdin()))
     } else {
-        (path.display().to_string(), std::fs::read(path))
+        (path.display().to_string(), std::fs::File::open(path).and_then(read_list))
     };
     match String::from_utf8(read.with_context(|| format!("can't read {name}"))?) {
         Ok(text) if !text.contains('\0') => Ok((name, text)),
@@ -31,12 +31,18 @@ pub struct Source<'a> {
     pub text: &'a str,
 }
 
+/// Where the lines of a [`Source`] end.
+struct Lines<'a> {
+    name: &'a str,
+    ends: Vec<usize>,
+}
+
 /// A key with its value, or with one item of its list.
 #[derive(Clone)]
 pub struct Entry<'a> {
     pub key: String,
     value: &'a DeValue<'a>,
-    source: Source<'a>,
+    lines: Rc<Lines<'a>>,
     /// Its first byte in the text.
     start: usize,
 }
@@ -50,7 +56,7 @@ pub struct Fields<'a> {
 impl<'a> Source<'a> {
     pub fn parse(self) -> anyhow::Result<DeTable<'a>> {
         let document = DeTable::parse(self.text).map_err(|error| {
-            let line = self.line_at(error.span().map_or(0, |span| span.start));
+            let line = self.lines().at(error.span().map_or(0, |span| span.start));
             let mut why = error.message().to_owned();
             // It looks like a space, but TOML allows it only inside strings.
             if self.text.lines().nth(line - 1).is_some_and(|text| text.contains('\u{a0}')) {
@@ -61,24 +67,8 @@ impl<'a> Source<'a> {
         Ok(document.into_inner())
     }
 
-    fn line_at(self, byte: usize) -> usize {
-        1 + self.text.bytes().take(byte).filter(|byte| *byte == b'\n').count()
-    }
-
-    /// The entries of a table, in the order of the file.
-    fn entries(self, table: &'a DeTable<'a>) -> Vec<Entry<'a>> {
-        let mut entries = Vec::new();
-        for (key, value) in table {
-            let start = key.span().start;
-            entries.push(Entry {
-                key: key.get_ref().to_string(),
-                value: value.get_ref(),
-                source: self,
-                start,
-            });
-        }
-        entries.sort_by_key(|entry| entry.start);
-        entries
+    fn lines(self) -> Lines<'a> {
+        Lines { name: self.name, ends: self.text.match_indices('\n').map(|(at, _)| at).collect() }
     }
 
     pub fn fields(
@@ -86,14 +76,35 @@ impl<'a> Source<'a> {
         table: &'a DeTable<'a>,
         known: &'static [&'static str],
     ) -> anyhow::Result<Fields<'a>> {
-        Fields::new(self.entries(table), known, None)
+        Fields::new(entries(&Rc::new(self.lines()), table), known, None)
     }
+}
+
+impl Lines<'_> {
+    fn at(&self, byte: usize) -> usize {
+        1 + self.ends.partition_point(|end| *end < byte)
+    }
+}
+
+/// The entries of a table, in the order of the file.
+fn entries<'a>(lines: &Rc<Lines<'a>>, table: &'a DeTable<'a>) -> Vec<Entry<'a>> {
+    let mut entries = Vec::new();
+    for (key, value) in table {
+        entries.push(Entry {
+            key: key.get_ref().to_string(),
+            value: value.get_ref(),
+            lines: Rc::clone(lines),
+            start: key.span().start,
+        });
+    }
+    entries.sort_by_key(|entry| entry.start);
+    entries
 }
 
 impl<'a> Entry<'a> {
     /// The file and the line.
     pub fn place(&self) -> String {
-        format!("{}, line {}", self.source.name, self.source.line_at(self.start))
+        format!("{}, line {}", self.lines.name, self.lines.at(self.start))
     }
 
     pub fn error(&self, why: impl Display) -> anyhow::Error {
@@ -102,7 +113,7 @@ impl<'a> Entry<'a> {
 
     fn table(&self) -> anyhow::Result<Vec<Entry<'a>>> {
         match self.value {
-            DeValue::Table(table) => Ok(self.source.entries(table)),
+            DeValue::Table(table) => Ok(entries(&self.lines, table)),
             _ => Err(self.error(format!("{} must be a table of keys and values", self.key))),
         }
     }
@@ -116,7 +127,7 @@ impl<'a> Entry<'a> {
     pub fn flattened(self) -> Vec<Entry<'a>> {
         match self.value {
             DeValue::Table(table) if !table.is_empty() => {
-                let inner = self.source.entries(table).into_iter();
+                let inner = entries(&self.lines, table).into_iter();
                 inner
                     .flat_map(|entry| {
                         Entry { key: format!("{}.{}", self.key, entry.key), ..entry }.flattened()

@@ -66,7 +66,7 @@ impl Inventory {
         let topics = stream::iter(listed).map(|topic| Topic::read(admin, topic, &defaults));
         let topics = topics.buffered(COMPARED_AT_ONCE).try_collect().await?;
 
-        let groups = admin.list_groups().await.context("can't list the queues")?;
+        let groups = admin.list_group_names(None).await.context("can't list the queues")?;
         let mut groups = dlog_jobs::without_bookkeeping(admin, groups).await;
         groups.retain(|group| group.kind == KIND);
         let queues = stream::iter(groups).map(|group| Queue::read(admin, group.group));

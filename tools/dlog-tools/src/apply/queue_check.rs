@@ -118,5 +118,5 @@ pub async fn check(
 }
 
 async fn is_without_groups(client: &Client) -> anyhow::Result<bool> {
-    Ok(sees_all(client).await? && client.admin().list_groups().await?.is_empty())
+    Ok(sees_all(client).await? && client.admin().list_group_names(None).await?.is_empty())
 }

@@ -79,7 +79,7 @@ impl Topic {
     pub async fn compare(
         &self,
         client: &Client,
-        listed: &[TopicSummary],
+        listed: &BTreeMap<u64, &TopicSummary>,
         delaying: &[&str],
     ) -> anyhow::Result<Difference<Change<'_>>> {
         let admin = client.admin();
@@ -187,7 +187,7 @@ impl Topic {
         &self,
         client: &Client,
         found: &TopicDescription,
-        listed: &[TopicSummary],
+        listed: &BTreeMap<u64, &TopicSummary>,
         delaying: &[&str],
     ) -> Result<Difference<Change<'_>>, Error> {
         let name = self.name.as_str();
@@ -198,7 +198,7 @@ impl Topic {
         let mut replicas = None;
         // The description has the present replicas, which differ from the intended number during a
         // move.
-        let intended = listed.iter().find(|topic| topic.id == found.id).map(|topic| topic.replicas);
+        let intended = listed.get(&found.id).map(|topic| topic.replicas);
         if let Some(count) = self.replicas.filter(|count| Some(*count) != intended) {
             let plan = admin.change_replicas(name, count, self.config.clone(), true).await?;
             if plan.before != count {

@@ -10,7 +10,8 @@ use dlog_client::{Client, Error, Security};
 use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use dlog_core::text::escape;
 use dlog_format::{out, units};
-use std::collections::BTreeSet;
+use futures_util::{StreamExt, stream};
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
@@ -60,7 +61,11 @@ pub enum PasswordSource {
 }
 
 /// All of a user's changes are one request, so it never has only some of them.
-pub struct Change(Box<ChangeAccessRequest>);
+pub struct Change {
+    request: Box<ChangeAccessRequest>,
+    /// Whether it may take away the caller's right to change the others.
+    pub affects_caller: bool,
+}
 
 impl User {
     /// A password's file is relative to `folder`.
@@ -167,7 +172,7 @@ impl User {
             object: self.object(),
             details,
             needs_yes: false,
-            change: Change(Box::new(request)),
+            change: Change { request: Box::new(request), affects_caller: false },
         })
     }
 }
@@ -211,7 +216,7 @@ impl PasswordSource {
             ),
             PasswordSource::File(path) => {
                 let place = format!("the file {}", path.display());
-                let bytes = std::fs::read(path)
+                let bytes = dlog_protocol::files::read(path)
                     .with_context(|| format!("can't read the password in {place}"))?;
                 (place, bytes)
             }
@@ -239,37 +244,34 @@ pub async fn compare(
         );
     }
     let all = show::User::all(&access);
+    let by_name = BTreeMap::from_iter(all.iter().map(|found| (&found.name, found)));
     let own = security.who_am_i().await?.user;
+    let affects_caller = |user: &User| user.name == own || user.name == EVERY_USER;
     let mut declared = Vec::from_iter(declared);
-    declared.sort_by_key(|user| user.name == own || user.name == EVERY_USER);
-    let mut compared = Vec::new();
-    for user in declared {
-        let checked = async {
-            let found = all.iter().find(|found| found.name == user.name);
-            let difference = user.difference(&security, found, is_dry_run).await?;
-            let mut revoked = difference.change.0.revoke_grants.iter().map(Grant::from);
-            if user.name == own && revoked.any(|grant| grant.role() == Some("admin")) {
-                out::note(
-                    "warning: this login loses the role admin, and can't declare users again",
-                );
-            }
-            if !difference.is_empty() {
-                security
-                    .change(ChangeAccessRequest { dry_run: true, ..*difference.change.0.clone() })
-                    .await?;
-            }
-            anyhow::Ok(difference)
-        };
-        compared.push(
-            checked.await.with_context(|| format!("{}: can't apply {}", user.place, user.object())),
-        );
-    }
-    Ok(compared)
+    declared.sort_by_key(|user| affects_caller(user));
+    let check = async |user: &User| {
+        let found = by_name.get(&user.name).copied();
+        let mut difference = user.difference(&security, found, is_dry_run).await?;
+        difference.change.affects_caller = affects_caller(user);
+        let request = &*difference.change.request;
+        let mut revoked = request.revoke_grants.iter().map(Grant::from);
+        if user.name == own && revoked.any(|grant| grant.role() == Some("admin")) {
+            out::note("warning: this login loses the role admin, and can't declare users again");
+        }
+        if !difference.is_empty() {
+            security.change(ChangeAccessRequest { dry_run: true, ..request.clone() }).await?;
+        }
+        anyhow::Ok(difference)
+    };
+    let compare_one = async |user: &User| {
+        check(user).await.with_context(|| format!("{}: can't apply {}", user.place, user.object()))
+    };
+    Ok(stream::iter(declared).map(compare_one).buffered(super::COMPARED_AT_ONCE).collect().await)
 }
 
 impl Change {
     /// Returns the nodes that haven't confirmed a revocation.
     pub async fn apply(&self, client: &Client) -> Result<Vec<String>, Error> {
-        Ok(client.security().change(*self.0.clone()).await?.nodes_behind)
+        Ok(client.security().change(*self.request.clone()).await?.nodes_behind)
     }
 }

@@ -13,7 +13,8 @@ use std::path::Path;
 
 /// The certificates in a PEM file, or in an admin's login.
 pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
-    let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+    let bytes = dlog_protocol::files::read(path)
+        .with_context(|| format!("can't read {}", path.display()))?;
     let chain = match Login::parse(&String::from_utf8_lossy(&bytes)) {
         Ok(login) => login_file::chain(&login)?
             .context("it is a user's login: see `dlog login show` and `dlog token revoke`"),

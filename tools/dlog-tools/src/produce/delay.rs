@@ -40,7 +40,9 @@ async fn warn_of_queues(
     topic: &str,
     delay: Duration,
 ) -> Result<(), dlog_client::Error> {
-    for group in admin.list_groups_of(topic).await?.into_iter().filter(|group| group.kind == KIND) {
+    for group in
+        admin.list_group_names(Some(topic)).await?.into_iter().filter(|group| group.kind == KIND)
+    {
         let mut own = admin.queue_definition(&group.group).await?.settings;
         own.retain(|name, _| settings::is_known(name));
         let Ok(settings) = Settings::parse(&own) else { continue };

@@ -7,7 +7,7 @@ use dlog_core::text::escape;
 use dlog_format::cli::{ClientArgs, Output};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::show::queue::ListedJobJson;
-use dlog_format::show::table;
+use dlog_format::show::table::Table;
 use dlog_format::{out, units};
 use dlog_jobs::{Delayed, Job, Jobs, Known};
 use std::time::Duration;
@@ -60,6 +60,11 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     let (known, left_out) = find(&client, &args).await.with_context(cannot)?;
     let hidden = known.hidden;
     let mut jobs = Jobs::open(&client, known).await;
+    let time = if matches!(args.state, State::Delayed | State::Ready) { "DUE" } else { "DIED" };
+    let mut table =
+        Table::new(&["TOPIC", "PARTITION", "OFFSETS", "KEY", "DELIVERIES", "LEFT", time, "REASON"]);
+    let mut print =
+        |rows: &[Job]| out::print(&table.render(&Vec::from_iter(rows.iter().map(cells))));
     let mut rows = Vec::new();
     let mut unreadable = 0;
     loop {
@@ -77,12 +82,14 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         } else {
             page.into_iter().for_each(|job| add_row(&mut rows, job));
         }
+        if rows.len() > JOBS_AT_ONCE {
+            // The last row may still gain neighbours.
+            let last = rows.split_off(rows.len() - 1);
+            print(&std::mem::replace(&mut rows, last))?;
+        }
     }
     if !args.output.is_json() {
-        let time = if matches!(args.state, State::Delayed | State::Ready) { "DUE" } else { "DIED" };
-        let headings =
-            ["TOPIC", "PARTITION", "OFFSETS", "KEY", "DELIVERIES", "LEFT", time, "REASON"];
-        table::print(&headings, &Vec::from_iter(rows.iter().map(cells)))?;
+        print(&rows)?;
     }
     if unreadable > 0 {
         out::note(format!("{unreadable} jobs are left out, since their keys can't be read"));

@@ -53,7 +53,7 @@ impl Readers {
                 readers.extend(starts.map(|starts| (format!("the dead jobs of {name}"), starts)));
             }
         }
-        let groups = admin.list_groups_of(topic).await.context("can't list its groups")?;
+        let groups = admin.list_group_names(Some(topic)).await.context("can't list its groups")?;
         let mut idle = BTreeMap::new();
         for group in groups.iter().filter(|group| group.kind != dlog_core::queue::KIND) {
             let name = format!("group {}", escape(&group.group));

@@ -110,7 +110,9 @@ impl Member {
             host: value.host,
             session,
             rebalance: Duration::from_millis(value.rebalance_ms.into()),
-            subscription: classic.look_up(subscribed.topics.iter().cloned().collect(), topics),
+            subscription: classic
+                .look_up(subscribed.topics.iter().cloned().collect(), topics)
+                .into(),
             as_of: topics.as_of(),
             epoch: generation,
             sent_epoch: generation,

@@ -66,7 +66,8 @@ impl Member {
                     .collect(),
                 pattern: value.pattern,
                 matches: value.matches.into_iter().collect(),
-            },
+            }
+            .into(),
             as_of: LogIndex(value.as_of),
             instance: value.instance,
             rack: value.rack,

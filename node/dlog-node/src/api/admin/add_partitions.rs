@@ -1,7 +1,7 @@
 //! Adds partitions to a topic.
 
 use super::batch::{self, Prepared};
-use super::create::{avoid_silent_nodes, placements, wait_for_leaders};
+use super::create::{place, placements, wait_for_leaders};
 use super::{request_id, unexpected};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
@@ -59,8 +59,9 @@ pub async fn add_to_all(
     };
     let mut commands =
         Vec::from_iter(wanted.into_iter().map(|new| prepare(&catalogue, caller, new)));
-    avoid_silent_nodes(context, &mut commands).await;
+    let turn = place(context, &mut commands).await;
     let (outcomes, after) = batch::run(context, caller, &catalogue, commands, is_dry_run).await;
+    drop(turn);
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| added(done?)));
     if !is_dry_run {
         let has_grown = |(topic, before): &&(TopicId, u32)| {

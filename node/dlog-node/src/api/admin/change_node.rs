@@ -69,6 +69,9 @@ pub async fn change(
     let to_come = forecast(after.clone(), &view.seen(BTreeSet::new()));
     if change == NodeChange::Decommission && node.state != state {
         check_destinations(&catalogue, &to_come, node)?;
+        let own = || to_come.moves.iter().filter(|it| it.from == node.node);
+        let added = |to| own().filter(|it| it.to == Some(to)).count() as u64;
+        super::room::Rooms::of(view.reports()).check(&catalogue, added)?;
     }
     if !request.dry_run {
         match execute(context, caller, id, body).await? {

@@ -1,6 +1,7 @@
 //! Changes the number of a topic's replicas. The catalogue stores the number, and the planner
 //! carries it out. A change that couldn't be completed now is refused.
 
+use super::room::Rooms;
 use super::{batch, invalid_argument, refuse_setting, request_id};
 use crate::api::lookup;
 use crate::auth::{Caller, Operation};
@@ -107,6 +108,9 @@ fn plan(
         check_undamaged(altered, view, topic)?;
     }
     let end = destined(altered.clone(), &view.seen(BTreeSet::new()));
+    if topic.replicas > before.replicas {
+        Rooms::of(view.reports()).check_change(altered, &end)?;
+    }
     let names =
         |set: &[ReplicaId]| set.iter().map(|replica| altered.node_name(replica.node())).collect();
     let mut partitions = Vec::new();

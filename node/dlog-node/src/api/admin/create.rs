@@ -2,6 +2,7 @@
 
 use super::batch::{self, Prepared};
 use super::delete::view_of;
+use super::room::Rooms;
 use super::{refuse_setting, request_id, unexpected};
 use crate::auth::{Caller, Operation, Permission};
 use crate::base::clock::wall_clock;
@@ -22,6 +23,7 @@ use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 /// How long the answer waits until the new partitions have leaders and followers in sync, so that
@@ -75,8 +77,9 @@ pub async fn create_all(
     };
     let mut commands =
         Vec::from_iter(topics.into_iter().map(|topic| prepare(&before, caller, topic)));
-    avoid_silent_nodes(context, &mut commands).await;
+    let turn = place(context, &mut commands).await;
     let (outcomes, after) = batch::run(context, caller, &before, commands, is_dry_run).await;
+    drop(turn);
     let outcomes = Vec::from_iter(outcomes.into_iter().map(|done| made(done?)));
     if !is_dry_run {
         let new = outcomes.iter().flatten().filter(|(_, is_new)| *is_new);
@@ -141,17 +144,18 @@ fn prepare(
 }
 
 /// Lets new partitions avoid the nodes that don't answer, since a partition with its only replica
-/// on such a node would have no leader. Refuses those for which a node has too few inodes.
-pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mut [Prepared]) {
+/// on such a node would have no leader. Refuses those that a node has no room for, as
+/// [`Rooms::refuse_unfit`] does.
+pub(super) async fn place(
+    context: &Arc<NodeContext>,
+    commands: &mut [Prepared],
+) -> Option<OwnedMutexGuard<()>> {
     // Below level 2, nodes of the older version would ignore the field and place differently.
     if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
-        return;
+        return None;
     }
     let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
-    let room = answers
-        .iter()
-        .filter_map(|(node, report)| Some((*node, report.as_ref()?.room_replicas?)))
-        .collect();
+    let rooms = Rooms::of(answers.values().flatten());
     // A node that is behind would not learn of its new replicas.
     let connectivity = context.connectivity();
     let avoided = answers
@@ -165,7 +169,7 @@ pub(super) async fn avoid_silent_nodes(context: &Arc<NodeContext>, commands: &mu
             _ => {}
         }
     }
-    super::inodes::refuse_unfit(&context.catalogue(), room, commands);
+    rooms.refuse_unfit(context, commands).await
 }
 
 fn made(outcome: CommandOutcome) -> Result<(TopicId, bool), ErrorDetail> {

@@ -4,7 +4,7 @@ use super::gathering::Part;
 use super::{GroupApi, assignment, committed_offsets, unexpected};
 use crate::cluster::{lag, queues, unread};
 use crate::state::context::NodeContext;
-use crate::state::groups::Groups;
+use crate::state::groups::{Groups, Lags};
 use dlog_core::error::ErrorDetail;
 use dlog_core::limits::COORDINATORS;
 use dlog_core::{Offset, TopicId};
@@ -15,6 +15,10 @@ use dlog_protocol::v1::{self, GroupLag, GroupMember, GroupPosition, GroupState, 
 use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest wait of a list for a measurement. The node that gathers the lists waits longer.
+const MEASURED_WITHIN: Duration = Duration::from_secs(2);
 
 fn state(phase: PhaseName) -> GroupState {
     match phase {
@@ -25,33 +29,68 @@ fn state(phase: PhaseName) -> GroupState {
     }
 }
 
-/// The groups whose coordinators are on this node. Unless `topic` is empty, only those with a
-/// committed offset in it, and their lag there.
-pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroupsResponse {
-    let lists = Groups::list_here(&service.context, None).await;
+/// The groups whose coordinators are on this node. If the request has a topic, only those that read
+/// it, and their lag there.
+pub(super) async fn list_here(
+    service: &GroupApi,
+    request: &v1::ListGroupsRequest,
+) -> v1::ListGroupsResponse {
+    let context = &service.context;
+    let lists = Groups::list_here(context, None).await;
     let coordinators = lists.keys().copied().collect();
-    let mut groups: Vec<Listed> = lists.into_values().flatten().collect();
-    if groups.is_empty() {
-        return v1::ListGroupsResponse { groups: Vec::new(), coordinators };
-    }
-    let (measured, unknown) = lag::measure(&service.context).await;
-    let mut lags: BTreeMap<String, Option<u64>> =
-        unknown.into_iter().map(|group| (group, None)).collect();
-    for lag in measured.iter().filter(|lag| topic.is_empty() || lag.topic == topic) {
-        let sum = lags.entry(lag.group.clone()).or_insert(Some(0));
-        *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
-    }
-    groups.retain(|group| topic.is_empty() || lags.contains_key(&group.group));
     let summary = |group: Listed| GroupSummary {
-        lag_records: lags.get(&group.group).copied().unwrap_or(Some(0)),
         kind: group.kind,
         state: state(group.phase).into(),
         members: group.members as u32,
         group: group.group,
-        topic: topic.to_owned(),
+        topic: request.topic.clone(),
         shared: group.is_shared,
+        ..GroupSummary::default()
     };
-    v1::ListGroupsResponse { groups: groups.into_iter().map(summary).collect(), coordinators }
+    let mut groups = Vec::from_iter(lists.into_values().flatten().map(summary));
+    let topic = context.catalogue().topic_by_name(&request.topic).map(|info| info.topic);
+    match (topic, request.without_lag) {
+        _ if groups.is_empty() => {}
+        (None, _) if !request.topic.is_empty() => groups.clear(),
+        (None, true) => {}
+        (None, false) => add_lag_of_all_topics(context, &mut groups).await,
+        (Some(topic), true) => {
+            let readers = lag::readers_of(context, topic).await;
+            groups.retain(|it| readers.contains(&it.group));
+        }
+        (Some(topic), false) => {
+            let sums = sums(&lag::in_topic(context, topic).await);
+            groups.retain(|it| sums.contains_key(&it.group));
+            groups.iter_mut().for_each(|it| it.lag_records = sums[&it.group]);
+        }
+    }
+    v1::ListGroupsResponse { groups, coordinators }
+}
+
+/// If a measurement takes too long, the lag is that of the last one.
+async fn add_lag_of_all_topics(context: &Arc<NodeContext>, groups: &mut [GroupSummary]) {
+    let measuring = tokio::spawn(lag::of_all_topics(Arc::clone(context)));
+    let fresh = tokio::time::timeout(MEASURED_WITHIN, measuring).await.ok().and_then(Result::ok);
+    let of_others = fresh.as_ref().map(|_| 0);
+    let sums = sums(&fresh.unwrap_or_else(|| context.groups.measurement()));
+    let summaries = lag::summaries(context).await;
+    let idle = BTreeMap::from_iter(summaries.iter().flat_map(|it| it.idle_since_ms()));
+    for it in groups {
+        it.lag_records = sums.get(&it.group).copied().unwrap_or(of_others);
+        if it.members == 0 && it.kind != dlog_core::queue::KIND {
+            it.idle_since_ms = idle.get(&it.group).copied();
+        }
+    }
+}
+
+/// Each group's lag, if it is known.
+fn sums(lags: &Lags) -> BTreeMap<String, Option<u64>> {
+    let mut sums = BTreeMap::from_iter(lags.unknown.iter().map(|group| (group.clone(), None)));
+    for lag in lags.by_topic.iter() {
+        let sum = sums.entry(lag.group.clone()).or_insert(Some(0));
+        *sum = if lag.is_partial { None } else { sum.map(|sum| sum + lag.records) };
+    }
+    sums
 }
 
 /// As [`list_here`], for the whole cluster.
@@ -60,16 +99,16 @@ pub(super) async fn list_here(service: &GroupApi, topic: &str) -> v1::ListGroups
 /// `no_leader` if a coordinator has no leader.
 pub(super) async fn list_all(
     service: &GroupApi,
-    topic: &str,
+    request: &v1::ListGroupsRequest,
 ) -> Result<v1::ListGroupsResponse, ErrorDetail> {
     let list = |context: Arc<NodeContext>, node| {
         let service = service.clone();
-        let topic = topic.to_owned();
+        let request = request.clone();
         async move {
             let listed = if node == context.node_id() {
-                list_here(&service, &topic).await
+                list_here(&service, &request).await
             } else {
-                let request = context.peers.request(v1::ListGroupsRequest { topic });
+                let request = context.peers.request(request);
                 context.peers.groups(node).ok()?.list_groups(request).await.ok()?.into_inner()
             };
             Some(Part { items: listed.groups, coordinators: listed.coordinators })
@@ -134,7 +173,7 @@ pub(super) async fn describe(
         state: state(described.phase).into(),
         members: described.members.len() as u32,
         lag_records: positions.iter().chain(&unstarted).map(lag).sum(),
-        topic: String::new(),
+        ..GroupSummary::default()
     };
     let catalogue = service.context.catalogue();
     let members = described.members.into_iter().map(|one| member(&catalogue, one)).collect();

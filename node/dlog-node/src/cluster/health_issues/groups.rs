@@ -31,6 +31,7 @@ pub fn issues(context: &NodeContext) -> Vec<NodeTrouble> {
     let mut issues = first(&lost, most, lost_records);
     issues.extend(first(&expiring, most, expires));
     issues.extend(waiting(context, most));
+    issues.extend(context.groups.measurement().outgrown.iter().take(most).map(|it| outgrown(it)));
     let coordinators = context.groups.led_states(context).len();
     issues.extend(too_many_idle(context.config.name.as_str(), &lags, coordinators));
     issues
@@ -51,11 +52,23 @@ fn too_many_idle(node: &str, lags: &[TopicLag], coordinators: usize) -> Option<N
             "it coordinates {idle} of about {in_cluster} groups that have offsets and no consumer"
         ),
         next:
-            "delete the abandoned ones with `dlog group delete`, or let their offsets expire with \
-               `dlog cluster defaults --config offsets.retention.minutes=90d --yes`"
+            "delete the abandoned ones with `dlog group delete --idle-for 30d`, or let their offsets \
+             expire with `dlog cluster defaults --config offsets.retention.minutes=90d --yes`"
                 .into(),
         warning: true,
     })
+}
+
+fn outgrown(group: &str) -> NodeTrouble {
+    NodeTrouble {
+        code: "group_misses_topics".into(),
+        subject: format!("group {}", text::escape(group)),
+        detail: "its members don't read their newest topics or partitions: a subscription has at \
+                 most 512 KiB of names, and 100,000 partitions"
+            .into(),
+        next: "divide its topics among several groups".into(),
+        warning: true,
+    }
 }
 
 /// One warning for each group.

@@ -2,6 +2,7 @@
 //! object store. So a search there runs in the background, and its result is kept.
 
 use super::PartitionReader;
+use super::first_records::FirstBatch;
 use super::visible::STEP_BYTES;
 use crate::tier::Flight;
 use dlog_core::limits::MIB;
@@ -88,10 +89,12 @@ impl PartitionReader {
     /// Passes the hidden offsets at the start of a range, as far as that is cheap. Returns the next
     /// offset, and the greatest timestamp of the batch there. It blocks, so that the lag in
     /// thousands of partitions can be measured with one change of thread. It doesn't read the
-    /// object store: [`PartitionReader::pass_hidden_tiered`] does.
+    /// object store: [`PartitionReader::pass_hidden_tiered`] does. Once `bytes_left` are used up,
+    /// it reads no batch only for its time.
     pub(crate) fn blocking_first_visible(
         &self,
         range: Range<Offset>,
+        bytes_left: &mut usize,
     ) -> (Offset, Option<TimestampMs>) {
         if self.is_only_in_store(range.start) {
             return (
@@ -99,20 +102,36 @@ impl PartitionReader {
                 self.replica.tiering.objects.time_near(self.replica.tiered(), range.start),
             );
         }
+        let firsts = || self.replica.tiering.first_records.lock().expect("no holder panics");
+        if let Some(batch) = firsts().get(range.start, self.replica.compacted().to) {
+            return (range.start.max(batch.base), batch.time);
+        }
+        let progress = self.replica.progress();
+        if *bytes_left == 0 && !progress.has_transactions {
+            return (range.start, None);
+        }
         let runs = || self.replica.tiering.hidden_runs.lock().expect("no holder panics");
         let known = runs().iter().filter(|run| run.contains(&range.start)).map(|run| run.end).max();
-        let (next, time, passed) =
-            self.pass_hidden(known.unwrap_or(range.start).min(range.end)..range.end);
+        let from = known.unwrap_or(range.start).min(range.end);
+        let (next, batch, passed) = self.pass_hidden(from..range.end, bytes_left);
         if passed > STEP_BYTES {
             let mut runs = runs();
             runs.push_front(range.start..next);
             runs.truncate(RUNS_MAX);
         }
-        (next, time)
+        // A later one may still be aborted.
+        if let Some(batch) = batch.filter(|batch| batch.end <= progress.last_stable()) {
+            firsts().insert(range.start, batch);
+        }
+        (next, batch.and_then(|batch| batch.time))
     }
 
     /// Also returns the bytes of the hidden batches that it has read.
-    fn pass_hidden(&self, range: Range<Offset>) -> (Offset, Option<TimestampMs>, usize) {
+    fn pass_hidden(
+        &self,
+        range: Range<Offset>,
+        bytes_left: &mut usize,
+    ) -> (Offset, Option<FirstBatch>, usize) {
         let range = range.start..range.end.min(self.replica.progress().durable_bound);
         let aborts = self.aborts();
         let mut next = range.start;
@@ -130,13 +149,16 @@ impl PartitionReader {
             && read.next > next
         {
             let bytes = read.bytes();
+            *bytes_left = bytes_left.saturating_sub(bytes);
             drop_hidden(&mut read);
             if let Some(first) = read.batches.first()
                 && let Ok(header) = BatchHeader::decode(first)
             {
                 let time = Some(batch::greatest_timestamp(&header, first))
                     .filter(|at| *at != TimestampMs::NONE);
-                return (next.max(header.base_offset), time, passed);
+                let batch =
+                    FirstBatch { base: header.base_offset, end: header.next_offset(), time };
+                return (next.max(batch.base), Some(batch), passed);
             }
             passed += bytes;
             (next, bytes_max) = (read.next, (2 * passed).min(STEP_BYTES));

@@ -33,6 +33,7 @@ pub(crate) struct Tiering {
     pub searches: Mutex<Searches>,
     /// Long runs of aborted records that a measurement of lag has passed, the newest first.
     pub hidden_runs: Mutex<std::collections::VecDeque<Range<Offset>>>,
+    pub first_records: Mutex<crate::shard::read::FirstRecords>,
 }
 
 /// What the replica's keeper has told.
@@ -53,6 +54,7 @@ impl Tiering {
             keeping: Mutex::default(),
             searches: Mutex::default(),
             hidden_runs: Mutex::default(),
+            first_records: Mutex::default(),
         }
     }
 

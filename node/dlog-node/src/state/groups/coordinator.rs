@@ -56,6 +56,7 @@ pub struct Task {
     /// The last time that a coordinator on this node took over from another.
     pub took_over: watch::Sender<MonotonicTime>,
     pub led: Arc<Led>,
+    pub room: Arc<super::room::Room>,
     pub expire_every: Duration,
     pub(super) expiry: Arc<OffsetExpiry>,
 }
@@ -165,6 +166,8 @@ impl Task {
             } else {
                 driver.poll(now, replica, &self)
             };
+            let groups = driver.machine().map_or(0, Coordinator::group_count);
+            self.room.note_groups(self.handle.log, groups);
             if let Some(at) = driver.took_over_at().filter(|at| *at > *self.took_over.borrow()) {
                 self.took_over.send_modify(|last| *last = at.max(*last));
             }
@@ -196,6 +199,7 @@ impl Task {
                 Action::Wait(wake) => tokio::select! {
                     biased;
                     exists = leadership_change(leads, &mut progress) => if !exists {
+                        self.room.note_groups(self.handle.log, 0);
                         return self.led.ends(self.handle.log, self.clock.now(), true);
                     },
                     asked = queue.recv() => match asked {
@@ -286,6 +290,7 @@ mod tests {
         let (progress, seen) = watch::channel(leads);
         let task = Task {
             took_over: watch::Sender::default(),
+            room: Arc::default(),
             led: Arc::default(),
             expiry: Arc::default(),
             expire_every: DriverOptions::default().expire_every,

@@ -7,6 +7,7 @@ use crate::shard::shard_of;
 use bytes::Bytes;
 use dlog_consensus::{StateFound, StateImage};
 use dlog_core::{Frame, LogIndex, ReplicaId};
+use dlog_groups::committed_offsets::Summary;
 use dlog_groups::{StateView, changes};
 use dlog_shard::coordinator_state::{self, Installed};
 use dlog_shard::{CommitterMessage, SegmentCommand, StatesFound};
@@ -20,9 +21,19 @@ use tokio::sync::watch;
 pub struct LogState {
     store: RocksStateStore,
     applied: watch::Sender<LogIndex>,
+    /// The last summary, and the index that was applied before it was read.
+    summary: Mutex<Option<(LogIndex, Arc<Summary>)>>,
 }
 
 impl LogState {
+    /// Blocks while it reads all offsets, unless the state hasn't changed since the last call.
+    pub(crate) fn summary(&self) -> Arc<Summary> {
+        let mut known = self.summary.lock().expect("no holder panics");
+        let applied = self.applied();
+        known.take_if(|(index, _)| *index != applied);
+        Arc::clone(&known.get_or_insert_with(|| (applied, Arc::new(Summary::of(self)))).1)
+    }
+
     /// The last entry that is applied here.
     pub fn applied(&self) -> LogIndex {
         *self.applied.borrow()
@@ -111,7 +122,8 @@ impl States {
             return Ok(Arc::clone(known));
         }
         let store = self.database.of(replica)?;
-        let state = Arc::new(LogState { applied: watch::channel(store.applied()).0, store });
+        let applied = watch::channel(store.applied()).0;
+        let state = Arc::new(LogState { applied, store, summary: Mutex::default() });
         open.insert(replica, Arc::clone(&state));
         Ok(state)
     }

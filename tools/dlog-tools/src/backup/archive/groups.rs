@@ -98,7 +98,7 @@ async fn read_listed(
     client: &Client,
     is_wanted: impl Fn(&v1::GroupSummary) -> bool,
 ) -> anyhow::Result<Vec<GroupFile>> {
-    let listed = match client.admin().list_groups().await {
+    let listed = match client.admin().list_group_names(None).await {
         // An older version without consumer groups.
         Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
         listed => listed.context("can't list the consumer groups")?,
