@@ -212,6 +212,8 @@ mutants! {
     FitnessIgnoresClock "fitness-ignores-clock" "A node with a wrong clock keeps its leaderships."
     BalanceIgnoresRacks "balance-ignores-racks" "A replica moves for the balance into a rack that \
          has one already."
+    BytesIgnoreReceiver "bytes-ignore-receiver" "A replica moves for the bytes although its new node \
+         then has more than its old one had."
     UploadAboveStable "upload-above-stable" "Records of open transactions are uploaded."
 
     // Tables.

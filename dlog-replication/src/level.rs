@@ -205,6 +205,9 @@ pub const LEVEL_OF_DEFAULT_DELAYS: u32 = 11;
 pub const LEVEL_OF_CERTIFICATE_USERS: u32 = 11;
 /// The level from which every node takes part in a cut, and reads as of one.
 pub const LEVEL_OF_CUTS: u32 = 11;
+/// The level from which each topic's replicas are spread, and the nodes' bytes. An earlier planner
+/// would undo that.
+pub const LEVEL_OF_SHARES: u32 = 11;
 
 impl CommandBody {
     /// The level that the catalogue must have before such a command may be proposed.

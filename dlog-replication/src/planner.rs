@@ -3,15 +3,17 @@
 //! First it removes surplus replicas, and moves replicas off nodes that are removed or being
 //! decommissioned, one replica of a partition at a time. It removes decommissioned nodes without
 //! replicas, and adds the replicas that partitions lack. Then it spreads partitions over the racks,
-//! and moves replicas and leaderships from nodes with many to nodes with few, except where an
+//! and moves replicas, bytes and leaderships from nodes with many to nodes with few, except where an
 //! operator has placed them. Every step is a command with the intent on which it is based, so the
 //! catalogue refuses a late one. A new replica is first added as a learner, so the log keeps its
 //! quorum all the time.
 
+mod bytes;
 mod destination;
 mod forecast;
 mod leaders;
 mod resize;
+mod shares;
 mod spread;
 
 pub use forecast::{Forecast, Move, destined, forecast};
@@ -22,6 +24,7 @@ use crate::command::{CommandBody, Rearrange, SetNodeState};
 use crate::node_state::NodeState;
 use destination::Destinations;
 use dlog_core::{LogId, NodeId, ReplicaId};
+use shares::Shares;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of partitions that move at the same time. For each, the leader sends a copy of the data
@@ -39,6 +42,17 @@ pub struct Seen {
     pub led: BTreeMap<LogId, Led>,
     /// Partitions with a replica that may not have the right records, even if it is in sync.
     pub damaged: BTreeSet<LogId>,
+    /// What the nodes have room for. Only moves for the balance heed it.
+    pub rooms: BTreeMap<NodeId, Room>,
+}
+
+/// What a node has room for, as far as it has said so.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Room {
+    /// The free bytes of its disk, above the reserve.
+    pub bytes: Option<u64>,
+    /// The most replicas for its memory.
+    pub replicas_max: Option<u64>,
 }
 
 /// A partition's state, as its leader reports it.
@@ -51,6 +65,11 @@ pub struct Led {
 }
 
 impl Seen {
+    /// The size of one replica; 0 without a leader.
+    fn bytes(&self, partition: &PartitionInfo) -> u64 {
+        self.led.get(&partition.log).map_or(0, |led| led.bytes)
+    }
+
     /// A state in which every node answers, and every partition has a leader and all its confirmed
     /// replicas in sync.
     pub fn well(catalogue: &Catalogue) -> Seen {
@@ -65,6 +84,7 @@ impl Seen {
             away: BTreeSet::new(),
             led: catalogue.partitions().map(led).collect(),
             damaged: BTreeSet::new(),
+            rooms: BTreeMap::new(),
         }
     }
 }
@@ -108,6 +128,7 @@ struct Planner<'a> {
     at_once: usize,
     under_way: usize,
     load: Load,
+    shares: Shares,
     destinations: Destinations<'a>,
     touched: BTreeSet<LogId>,
     steps: Vec<Rearrange>,
@@ -121,6 +142,7 @@ impl<'a> Planner<'a> {
             at_once,
             under_way: catalogue.partitions().filter(|partition| !partition.is_confirmed()).count(),
             load: Load::of(catalogue),
+            shares: Shares::of(catalogue, seen),
             destinations: Destinations::new(catalogue, &seen.alive),
             touched: BTreeSet::new(),
             steps: Vec::new(),
@@ -152,9 +174,7 @@ impl<'a> Planner<'a> {
                     continue;
                 }
                 let Some(leaver) = self.leaver(partition, state) else { continue };
-                if let Some(destination) =
-                    self.destinations.best(partition, Some(leaver), &self.load)
-                {
+                if let Some(destination) = self.destination(partition, leaver) {
                     self.exchange(partition, leaver, destination);
                 }
             }
@@ -179,6 +199,12 @@ impl<'a> Planner<'a> {
         newcomers.find(|replica| node_is(replica) || lost(replica))
     }
 
+    /// The best node for a replica in the place of `leaver`.
+    fn destination(&self, partition: &PartitionInfo, leaver: ReplicaId) -> Option<NodeId> {
+        let load = |node| (self.shares.in_topic(partition.topic, node), self.load.replicas(node));
+        self.destinations.best(partition, leaver, load)
+    }
+
     /// Replaces a replica of a partition with one on another node.
     fn exchange(&mut self, partition: &PartitionInfo, leaver: ReplicaId, destination: NodeId) {
         let stay = partition
@@ -201,6 +227,7 @@ impl<'a> Planner<'a> {
             led
         };
         self.load.exchange(leaver.node(), destination);
+        self.shares.exchange(partition, self.seen.bytes(partition), leaver.node(), destination);
         self.under_way += usize::from(partition.is_confirmed());
         self.arrange(partition, nodes, leader);
     }

@@ -84,15 +84,21 @@ impl Replica {
         self.membership.voters.iter().copied().filter(move |voter| Some(*voter) != leader)
     }
 
-    /// How many voters campaign before this one; `None` if this replica isn't a voter. Among equals
-    /// the first differs from log to log, so that leaderships are spread.
-    fn turn_after(&self, leader: Option<ReplicaId>) -> Option<u32> {
+    /// Each with its turn among equals. The first differs from log to log, so that leaderships are
+    /// spread.
+    pub(super) fn heirs_with_turns(
+        &self,
+        leader: Option<ReplicaId>,
+    ) -> impl Iterator<Item = (ReplicaId, u64)> {
         let count = self.heirs(leader).count() as u64;
-        let order = |(position, heir): (u64, ReplicaId)| {
-            (self.place_of(heir), (position + self.log.0) % count)
-        };
-        let own = order((0..).zip(self.heirs(leader)).find(|(_, heir)| *heir == self.replica)?);
-        u32::try_from((0..).zip(self.heirs(leader)).filter(|other| order(*other) < own).count())
+        self.heirs(leader).zip((0..count).map(move |position| (position + self.log.0) % count))
+    }
+
+    /// How many voters campaign before this one; `None` if this replica isn't a voter.
+    fn turn_after(&self, leader: Option<ReplicaId>) -> Option<u32> {
+        let order = |(heir, turn): (ReplicaId, u64)| (self.place_of(heir), turn);
+        let own = order(self.heirs_with_turns(leader).find(|(heir, _)| *heir == self.replica)?);
+        u32::try_from(self.heirs_with_turns(leader).filter(|other| order(*other) < own).count())
             .ok()
     }
 

@@ -80,11 +80,10 @@ impl Replica {
 
     /// The best voter to hand leadership over to. The criteria in order: it can be reached, it
     /// knows that it is a voter, its disk has room for records, it keeps up and is preferred, it
-    /// has most of the log, it has the lowest id. Voters that lose their vote with the current
-    /// change are left out.
+    /// has most of the log, it would campaign first. So a node divides its leaderships among the
+    /// others. Voters that lose their vote with the current change are left out.
     pub(super) fn successor(&self) -> Option<ReplicaId> {
-        let others = self.membership.voters.iter().copied().filter(|voter| *voter != self.replica);
-        let rank = |voter: &ReplicaId| {
+        let rank = |(voter, turn): &(ReplicaId, u64)| {
             let silent = self.peers.silent_ticks(*voter).unwrap_or(u64::MAX);
             let lately =
                 silent <= u64::from(self.options.election_ticks) && !self.is_blocked(*voter);
@@ -92,8 +91,8 @@ impl Replica {
             let matched = self.matched(*voter);
             let place =
                 self.peers.keeps_up(*voter, matched).then(|| Reverse(self.place_of(*voter)));
-            (lately, able, place, matched, Reverse(*voter))
+            (lately, able, place, matched, Reverse(*turn))
         };
-        others.max_by_key(rank)
+        self.heirs_with_turns(Some(self.replica)).max_by_key(rank).map(|(voter, _)| voter)
     }
 }

@@ -3,13 +3,13 @@
 //! First each partition gets a leader: the partitions are assigned in turn to all nodes that may
 //! lead, beginning with the nodes that lead the fewest partitions. So within a topic, the numbers
 //! of partitions that two nodes lead differ by at most one. Then each partition gets, among the
-//! copysets with its leader, the one whose nodes hold the fewest replicas. The result depends only
-//! on the catalogue.
+//! copysets with its leader, the one whose nodes hold the fewest replicas: of these partitions, and
+//! then of all. The result depends only on the catalogue.
 
 use crate::catalogue::load::Load;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::copyset::{Candidate, Copysets, Fnv, SCATTER_WIDTH_DEFAULT};
-use crate::level::LEVEL_OF_RACKS;
+use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_SHARES};
 use dlog_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +58,12 @@ pub fn place(
     for set in copysets.sets() {
         set.iter().for_each(|&node| sets_of.entry(node).or_default().push(set));
     }
+    // Each leader counts from the start, so that the first partitions don't take its place.
+    let mut own = Load::default();
+    let spreads_own = catalogue.level() >= LEVEL_OF_SHARES;
+    if spreads_own {
+        leaders.iter().cycle().take(partitions as usize).for_each(|leader| own.take(*leader));
+    }
     let mut placed = Vec::with_capacity(partitions as usize);
     for (partition, &leader) in (0..partitions as usize).zip(leaders.iter().cycle()) {
         let sets = sets_of.get(&leader).map_or(&[][..], Vec::as_slice);
@@ -66,8 +72,13 @@ pub fn place(
         let first = partition / leaders.len();
         let rotated = (0..sets.len()).map(|at| sets[(first + at) % sets.len()]);
         let avoided = |set: &&[NodeId]| set.iter().filter(|node| avoid.contains(node)).count();
-        let set =
-            rotated.min_by_key(|set| (avoided(set), replicas_of(&load, set))).unwrap_or_default();
+        own.give_up(leader);
+        let rank =
+            |set: &&[NodeId]| (avoided(set), replicas_of(&own, set), replicas_of(&load, set));
+        let set = rotated.min_by_key(rank).unwrap_or_default();
+        if spreads_own {
+            set.iter().for_each(|node| own.take(*node));
+        }
         placed.push(take(&mut load, leader, set));
     }
     Ok(placed)

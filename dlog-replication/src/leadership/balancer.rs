@@ -11,9 +11,11 @@ use std::time::Duration;
 /// A replica must have been fit for this long before it gets a leadership for the balance, since a
 /// node that has just restarted must catch up first. A failed transfer is repeated after this time.
 const STEADY_FOR: Duration = Duration::from_secs(4);
-/// The most transfers that one look begins, since each leaves its partition without a leader for
-/// some milliseconds. Those away from a leader that can't do its work have no limit.
-const TRANSFERS_PER_LOOK: usize = 8;
+/// One look begins half of the due transfers within these bounds, since each leaves its partition
+/// without a leader for some milliseconds. Those away from a leader that can't do its work have no
+/// limit.
+const TRANSFERS_PER_LOOK_MIN: usize = 8;
+const TRANSFERS_PER_LOOK_MAX: usize = 1_000;
 /// An operator's choice goes without any wait until it is carried out, or for this long.
 const ORDER_LASTS: Duration = Duration::from_secs(30);
 /// A node is displaced once a fault has kept a leadership from it for this long.
@@ -174,7 +176,8 @@ impl Balancer {
         let (mut begun, mut others): (Vec<_>, Vec<_>) =
             due.partition(|it| it.reason.is_disconnection() || it.reason.is_failed_check());
         others.sort_by_key(|transfer| !self.is_ordered(*transfer));
-        begun.extend(others.into_iter().take(TRANSFERS_PER_LOOK));
+        let count = (others.len() / 2).clamp(TRANSFERS_PER_LOOK_MIN, TRANSFERS_PER_LOOK_MAX);
+        begun.extend(others.into_iter().take(count));
         for &transfer in &begun {
             let led = self.led.get_mut(&transfer.log).expect("only what is led is wanted");
             led.wanted = Some(Wanted { transfer, since: now, has_begun: true });

@@ -341,6 +341,15 @@ fn a_drained_node_leads_nothing_and_gets_everything_back() {
 }
 
 #[test]
+fn the_rate_of_a_drain_grows_with_its_leaderships() {
+    let mut catalogue = cluster(&["", "", ""]);
+    create_topic(&mut catalogue, "a", 1200, 3);
+    let mut cluster = Cluster::of(catalogue);
+    set(&mut cluster.catalogue, 1, NodeState::Draining);
+    assert_eq!([1, 1, 6, 10].map(|seconds| cluster.run(seconds)), [200, 100, 100, 0]);
+}
+
+#[test]
 fn leaders_share_the_first_rack_that_can_lead_and_a_topics_own_racks_win() {
     let mut catalogue = cluster(&["a", "a", "b", "c"]);
     create_topic(&mut catalogue, "a", 48, 4);

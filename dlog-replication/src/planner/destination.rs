@@ -30,34 +30,34 @@ impl<'a> Destinations<'a> {
         &self.nodes
     }
 
-    /// The best node for a new replica of a partition, which replaces `leaver` if that is given.
-    /// The criteria are, in this order: a rack without another replica, few replicas on the node,
-    /// and a set of nodes that is a copyset.
-    pub(super) fn best(
+    /// The best node for a new replica of a partition, which replaces `leaver`. The criteria are,
+    /// in this order: a rack without another replica, a low `load`, and a set of nodes that is a
+    /// copyset.
+    pub(super) fn best<L: Ord>(
         &self,
         partition: &PartitionInfo,
-        leaver: Option<ReplicaId>,
-        load: &Load,
+        leaver: ReplicaId,
+        load: impl Fn(NodeId) -> L,
     ) -> Option<NodeId> {
         let stay: Vec<NodeId> = partition
             .intended
             .iter()
-            .filter(|other| Some(**other) != leaver)
+            .filter(|other| **other != leaver)
             .map(|other| other.node())
             .collect();
         let free = self.nodes.iter().copied().filter(|node| partition.replica_on(*node).is_none());
         self.best_beside(&stay, free, load)
     }
 
-    fn best_beside(
+    fn best_beside<L: Ord>(
         &self,
         stay: &[NodeId],
         free: impl Iterator<Item = NodeId>,
-        load: &Load,
+        load: impl Fn(NodeId) -> L,
     ) -> Option<NodeId> {
         free.min_by_key(|node| {
             let set: Vec<NodeId> = stay.iter().copied().chain([*node]).collect();
-            (self.racks.shared(&set), load.replicas(*node), !self.is_copyset(set), *node)
+            (self.racks.shared(&set), load(*node), !self.is_copyset(set), *node)
         })
     }
 
@@ -73,7 +73,7 @@ impl<'a> Destinations<'a> {
         let mut picked = stay.clone();
         while picked.len() < count {
             let free = self.nodes.iter().copied().filter(|node| !picked.contains(node));
-            let best = self.best_beside(&picked, free, load)?;
+            let best = self.best_beside(&picked, free, |node| load.replicas(node))?;
             picked.push(best);
         }
         let fits = |set: &&Vec<NodeId>| {

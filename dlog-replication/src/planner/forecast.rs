@@ -4,7 +4,7 @@
 use super::{Planner, Seen};
 use crate::catalogue::{Catalogue, PartitionInfo};
 use crate::command::{Command, CommandBody, CommandId, ConfirmReplicas, Rearrange};
-use dlog_core::{LogId, NodeId, PartitionIndex, TopicId};
+use dlog_core::{NodeId, PartitionIndex, TopicId};
 
 /// The move of one replica to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,12 +83,8 @@ fn play_all(catalogue: &mut Catalogue, seen: &Seen) -> Vec<Move> {
 }
 
 fn waiting(partition: &PartitionInfo, from: NodeId, seen: &Seen) -> Move {
-    let bytes = bytes_of(seen, partition.log);
+    let bytes = seen.bytes(partition);
     Move { topic: partition.topic, partition: partition.index, from, to: None, bytes }
-}
-
-fn bytes_of(seen: &Seen, log: LogId) -> u64 {
-    seen.led.get(&log).map_or(0, |led| led.bytes)
 }
 
 /// Applies one step, and completes it at once. Returns the move; `None` if replicas are only added
@@ -100,13 +96,7 @@ fn play(catalogue: &mut Catalogue, seen: &mut Seen, step: Rearrange) -> Option<M
     let after = arrive(catalogue, seen, place)?;
     let from = before.intended.iter().find(|replica| !after.intended.contains(replica))?.node();
     let to = after.intended.iter().find(|replica| !before.intended.contains(replica))?.node();
-    Some(Move {
-        topic: place.0,
-        partition: place.1,
-        from,
-        to: Some(to),
-        bytes: bytes_of(seen, after.log),
-    })
+    Some(Move { topic: place.0, partition: place.1, from, to: Some(to), bytes: seen.bytes(&after) })
 }
 
 /// Completes the move of a partition: its log gets the intended members, all in sync.

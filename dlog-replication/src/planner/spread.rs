@@ -2,13 +2,14 @@
 //! leaderships from nodes with many to nodes with few, for example after a new node has joined.
 //!
 //! A move for the racks lowers the pairs of replicas that share one, and a move for the balance
-//! never raises them. Copysets only decide between equal moves. So no rule undoes the work of
-//! another.
+//! never raises them. In the same way, each topic's spread comes before the nodes' numbers of
+//! replicas, and those before their bytes. Copysets only decide between equal moves. So no rule
+//! undoes the work of another.
 
-use super::Planner;
+use super::{Planner, Room};
 use crate::best_spread::BestSpread;
 use crate::catalogue::PartitionInfo;
-use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_TOPIC_SPREAD};
+use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_SHARES, LEVEL_OF_TOPIC_SPREAD};
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{NodeId, ReplicaId};
 use std::cmp::Reverse;
@@ -18,6 +19,8 @@ use std::cmp::Reverse;
 const SLACK_MIN: u64 = 2;
 /// The accepted difference as a percentage of the mean load, if that is greater.
 const SLACK_PERCENT: u64 = 10;
+/// No move for the balance leaves less of a node's disk free, since its partitions grow.
+const FREE_PERCENT_MIN: u64 = 20;
 
 /// The accepted difference in load between two nodes, if the nodes have these loads.
 pub(super) fn slack(loads: &[(u64, NodeId)]) -> u64 {
@@ -37,7 +40,14 @@ impl Planner<'_> {
         if self.catalogue.level() >= LEVEL_OF_RACKS {
             self.spread_over_racks();
         }
-        while self.under_way < self.at_once && self.spread_replica() {}
+        if self.catalogue.level() >= LEVEL_OF_SHARES {
+            while self.under_way < self.at_once && self.spread_topic() {}
+            if self.steps.is_empty() {
+                self.even_out_bytes();
+            }
+        } else {
+            while self.under_way < self.at_once && self.spread_replica() {}
+        }
         if !self.steps.is_empty() {
             return;
         }
@@ -71,7 +81,7 @@ impl Planner<'_> {
             });
             let leaver = leaver.expect("a partition has a replica");
             // All nodes answer, so the best of them is in a rack with fewer replicas.
-            if let Some(to) = self.destinations.best(partition, Some(leaver), &self.load) {
+            if let Some(to) = self.destination(partition, leaver) {
                 self.exchange(partition, leaver, to);
             }
         }
@@ -94,8 +104,8 @@ impl Planner<'_> {
         !partition.chosen && is_idle && partition.intended.iter().all(in_sync)
     }
 
-    /// Moves one replica from a node with many to a node with few. Among equally good moves it
-    /// chooses the smallest replica. A partition's replicas must not share more racks than before.
+    /// Moves one replica by the totals alone, as a planner of version 0.9 does. Among equally good
+    /// moves it chooses the smallest replica.
     fn spread_replica(&mut self) -> bool {
         let loads = self.loads(|node| self.load.replicas(node));
         let slack = slack(&loads);
@@ -108,7 +118,7 @@ impl Planner<'_> {
             let free =
                 self.catalogue.replicas_on(*from).filter(|(_, partition)| self.is_free(partition));
             let best = free.flat_map(|(leaver, partition)| {
-                let bytes = self.seen.led.get(&partition.log).map_or(0, |led| led.bytes);
+                let bytes = self.seen.bytes(partition);
                 let to_any = few.iter().filter_map(|(least, to)| {
                     let is_copyset = self.fits(partition, leaver, *to)?;
                     Some(((*least, !is_copyset, bytes, partition.log), partition, leaver, *to))
@@ -124,9 +134,14 @@ impl Planner<'_> {
     }
 
     /// `None` if the replica can't move to this node, otherwise whether the resulting nodes are a
-    /// copyset.
-    fn fits(&self, partition: &PartitionInfo, leaver: ReplicaId, to: NodeId) -> Option<bool> {
-        if partition.replica_on(to).is_some() {
+    /// copyset. A partition's replicas must not share more racks than before.
+    pub(super) fn fits(
+        &self,
+        partition: &PartitionInfo,
+        leaver: ReplicaId,
+        to: NodeId,
+    ) -> Option<bool> {
+        if partition.replica_on(to).is_some() || !self.has_room(to, self.seen.bytes(partition)) {
             return None;
         }
         let before: Vec<NodeId> = partition.intended.iter().map(|replica| replica.node()).collect();
@@ -136,6 +151,19 @@ impl Planner<'_> {
         let keeps_spread = racks.shared(&after) <= racks.shared(&before);
         (keeps_spread || mutants::is(Mutant::BalanceIgnoresRacks))
             .then(|| self.destinations.is_copyset(after))
+    }
+
+    /// Whether a node can take one more replica of this size, and keep a part of its disk free.
+    fn has_room(&self, node: NodeId, bytes: u64) -> bool {
+        let Room { bytes: free, replicas_max } =
+            self.seen.rooms.get(&node).copied().unwrap_or_default();
+        let fits_disk = |free: u64| {
+            let coming = self.shares.coming(node) + bytes;
+            let kept_free = (self.shares.bytes(node) + free) / 100 * FREE_PERCENT_MIN;
+            coming + kept_free <= free
+        };
+        free.is_none_or(fits_disk)
+            && replicas_max.is_none_or(|most| self.load.replicas(node) < most)
     }
 
     /// Moves the leadership of one partition by the totals alone. A planner of version 0.8 would

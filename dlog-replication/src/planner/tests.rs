@@ -4,6 +4,7 @@
 mod leaders;
 mod racks;
 mod resizing;
+mod shares;
 
 use super::*;
 use crate::bootstrap::BootstrapSet;
@@ -53,7 +54,7 @@ fn seen(catalogue: &Catalogue, down: &[u32]) -> Seen {
         alive: catalogue.nodes().map(|info| info.node).filter(|node| is_up(*node)).collect(),
         away: down.iter().copied().map(NodeId).collect(),
         led: led.collect(),
-        damaged: BTreeSet::new(),
+        ..Seen::default()
     }
 }
 
@@ -84,10 +85,16 @@ fn confirm_all(catalogue: &mut Catalogue, arrives: impl Fn(NodeId) -> bool) {
 
 /// Looks and follows until nothing is left to do; checks each step. Gives how many there were.
 pub(crate) fn settle(catalogue: &mut Catalogue, down: &[u32]) -> usize {
+    settle_with(catalogue, down, |_| {})
+}
+
+/// The same, with a change of what the planner sees.
+fn settle_with(catalogue: &mut Catalogue, down: &[u32], change: impl Fn(&mut Seen)) -> usize {
     let mut steps = 0;
     let most = 4 * catalogue.partitions().len() * catalogue.nodes().len() + 20;
     loop {
-        let seen = seen(catalogue, down);
+        let mut seen = seen(catalogue, down);
+        change(&mut seen);
         let next = next_steps(catalogue, &seen);
         if next.is_empty() {
             return steps;

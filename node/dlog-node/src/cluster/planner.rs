@@ -9,6 +9,7 @@ use crate::state::group_zero::check_level;
 use crate::state::view::ClusterView;
 use dlog_core::{NodeId, PartitionIndex, TopicId};
 use dlog_protocol::v1::NodeReportRequest;
+use dlog_replication::level::LEVEL_OF_SHARES;
 use dlog_replication::planner::{self, Seen};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,8 @@ const SETTLE: Duration = Duration::from_millis(200);
 /// A node that has been unreachable for this time no longer gets the replicas that are moving to
 /// it. A restart takes less.
 const AWAY_AFTER: Duration = Duration::from_secs(60);
+/// How often the nodes are asked for their bytes while nothing moves.
+const BYTES_INTERVAL: Duration = Duration::from_secs(60);
 /// The timeout of one attempt. The next check retries.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const _: () = assert!(CHECK_INTERVAL.as_secs() * 5 < AWAY_AFTER.as_secs());
@@ -34,6 +37,10 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut silences = Silences::default();
+    let mut bytes_due = Instant::now();
+    let mut busy_at = None;
+    // The index of the last catalogue that was found settled.
+    let mut settled_at = None;
     while !context.is_stopping() {
         tokio::select! {
             _ = checks.tick() => {}
@@ -49,13 +56,25 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
             silences = Silences::default();
             continue;
         }
-        if is_settled(&catalogue) {
-            continue;
+        if settled_at == Some(catalogue.applied()) || is_settled(&catalogue) {
+            settled_at = Some(catalogue.applied());
+            let was_busy = busy_at.is_some_and(|at: Instant| at.elapsed() < BYTES_INTERVAL);
+            if Instant::now() < bytes_due && !was_busy {
+                continue;
+            }
+            bytes_due = Instant::now() + BYTES_INTERVAL;
+            if !may_move_bytes(&catalogue) {
+                continue;
+            }
         }
         let reports = report::gather(&context, &NodeReportRequest::default()).await;
         let view = ClusterView::new(reports, &catalogue);
         let away = silences.update(&catalogue, &view.alive(), Instant::now());
         let steps = planner::next_steps(&catalogue, &view.seen(away));
+        if !steps.is_empty() {
+            // A new replica needs a moment to count as in sync, so one look would be too few.
+            busy_at = Some(Instant::now());
+        }
         // The placement doesn't change during an upgrade.
         for step in steps.into_iter().filter(|step| check_level(&catalogue, step).is_ok()) {
             take(&context, step).await;
@@ -63,10 +82,17 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
     }
 }
 
-/// Whether the planner would do nothing even in a healthy cluster. Then no reports are needed.
+/// Whether the planner would do nothing even in a healthy cluster, unless for the nodes' bytes.
 fn is_settled(catalogue: &Catalogue) -> bool {
     let is_idle = catalogue.partitions().all(|partition| partition.is_confirmed());
     is_idle && planner::next_steps(catalogue, &Seen::well(catalogue)).is_empty()
+}
+
+/// Whether some partition has a node that it could move to.
+fn may_move_bytes(catalogue: &Catalogue) -> bool {
+    let nodes = catalogue.nodes().len();
+    catalogue.level() >= LEVEL_OF_SHARES
+        && catalogue.partitions().any(|it| !it.chosen && it.intended.len() < nodes)
 }
 
 async fn take(context: &NodeContext, step: CommandBody) {

@@ -6,7 +6,7 @@ use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
 use dlog_replication::health::{self, NodeReport, Reason};
 use dlog_replication::leadership::{Conditions, Fitness, Follower, Leadership, Transfer};
-use dlog_replication::planner::{Led, Seen};
+use dlog_replication::planner::{Led, Room, Seen};
 use dlog_replication::{Catalogue, health::Health};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,7 +154,12 @@ impl ClusterView {
             let in_sync = leader.in_sync.iter().copied().map(ReplicaId).collect();
             Some((*log, Led { in_sync, bytes: leader.bytes }))
         });
-        Seen { alive: self.alive(), away, led: led.collect(), damaged: self.damaged.clone() }
+        let room = |report: &NodeReportResponse| {
+            let room = Room { bytes: report.room_bytes, replicas_max: report.replicas_max };
+            (NodeId(report.node_id), room)
+        };
+        let rooms = self.reports().map(room).collect();
+        Seen { alive: self.alive(), away, led: led.collect(), damaged: self.damaged.clone(), rooms }
     }
 
     /// The cluster's health, according to these reports.

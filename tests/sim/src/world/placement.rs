@@ -25,6 +25,11 @@ const THROTTLE_TURNS: u8 = 8;
 /// The round trip between two racks that the replicas are told, in ticks.
 const RACKS_APART: u32 = 2;
 
+/// What the planner is told. The real sizes are too small to move a replica.
+fn size_of_log(log: LogId) -> u64 {
+    [0, 1, 9][log.0 as usize % 3] << 30
+}
+
 impl World {
     /// An operator may prefer racks, and may drain a node.
     pub(super) fn choose_leader_racks(&mut self) {
@@ -77,7 +82,8 @@ impl World {
             for leadership in led(process) {
                 let followers = leadership.followers.iter().filter(|it| it.in_sync);
                 let in_sync = followers.map(|it| it.replica).chain([leadership.leader]).collect();
-                seen.led.insert(leadership.log, Led { in_sync, bytes: 0 });
+                seen.led
+                    .insert(leadership.log, Led { in_sync, bytes: size_of_log(leadership.log) });
             }
         }
         seen
@@ -85,8 +91,9 @@ impl World {
 
     pub(super) fn is_planner_done(&self) -> bool {
         let catalogue = self.directory.catalogue();
-        self.options.shape != Shape::Leaders
-            || planner::next_steps(catalogue, &Seen::well(catalogue)).is_empty()
+        let mut seen = Seen::well(catalogue);
+        seen.led.iter_mut().for_each(|(log, led)| led.bytes = size_of_log(*log));
+        self.options.shape != Shape::Leaders || planner::next_steps(catalogue, &seen).is_empty()
     }
 
     /// Whether a read for a lagging peer waits, as it would for a node's limit.
