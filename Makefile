@@ -160,6 +160,9 @@ long-life: build ## live a year in ten minutes, and measure what the past costs 
 	DLOG_SOAK_SECONDS=$(DLOG_SOAK_SECONDS) $(CARGO) test --workspace --locked --test cluster -- --nocapture \
 		$(patsubst %,long_life::%::long::,$(or $(TEST),year costs memory))
 
+growth: build ## check many groups, topics and partitions, and an overload (TEST=a word of a test's name)
+	$(CARGO) test --workspace --locked --test cluster -- --nocapture growth::long::$(TEST)
+
 lifecycle: build sql ## check random operations against a model (MINUTES=30)
 	DLOG_LIFECYCLE_SECONDS=$$(($(MINUTES) * 60)) $(CARGO) test --workspace --locked --test cluster lifecycle::fresh_seeds -- --ignored --nocapture
 

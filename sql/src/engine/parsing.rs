@@ -7,6 +7,7 @@ use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{self, Visit, Visitor};
 use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect};
 use datafusion::sql::sqlparser::parser::ParserError;
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 /// The longest statement, its deepest expression and its deepest subquery. They bound the use of
@@ -16,6 +17,11 @@ const DEPTH_MAX: usize = 1_000;
 const QUERIES_DEEP_MAX: usize = 100;
 /// The rewrite of a comparison may copy its operand, so each level of those can double a statement.
 const COPIES_DEEP_MAX: usize = 10;
+/// The most tables and subqueries of a plan. A `WITH` clause is planned anew wherever it is named,
+/// so a short statement can have millions.
+const PLAN_TABLES_MAX: usize = 4_000;
+/// A table or a subquery counts as so many expressions.
+const TABLE_SIZE: usize = 100;
 /// The parser counts a subquery up to three times.
 const PARSER_DEPTH_MAX: usize = DEPTH_MAX + 3 * QUERIES_DEEP_MAX;
 
@@ -80,6 +86,54 @@ struct Checker {
     expressions: usize,
     queries: usize,
     copies: usize,
+    plan: PlanSize,
+}
+
+/// The size of a statement in which each name of a `WITH` clause is replaced with its query.
+#[derive(Default)]
+struct PlanSize {
+    size: usize,
+    /// The size at the start of each query that is being visited.
+    starts: Vec<usize>,
+    names: HashMap<*const ast::Query, String>,
+    /// Of clauses with the same name, the largest counts.
+    sizes: HashMap<String, usize>,
+}
+
+impl PlanSize {
+    fn add(&mut self, size: usize) -> ControlFlow<Error> {
+        self.size += size;
+        if self.size <= PLAN_TABLES_MAX * TABLE_SIZE {
+            return ControlFlow::Continue(());
+        }
+        ControlFlow::Break(Kind::Syntax.error(format!(
+            "the statement is too large: it may have {PLAN_TABLES_MAX} tables and subqueries, and \
+             a WITH clause counts wherever it is named"
+        )))
+    }
+
+    fn enter(&mut self, query: &ast::Query) -> ControlFlow<Error> {
+        for clause in query.with.iter().flat_map(|with| &with.cte_tables) {
+            self.names.insert(&raw const *clause.query, clause.alias.name.value.to_lowercase());
+        }
+        self.starts.push(self.size);
+        self.add(TABLE_SIZE)
+    }
+
+    fn leave(&mut self, query: &ast::Query) {
+        let start = self.starts.pop().expect("the query was entered");
+        if let Some(name) = self.names.remove(&std::ptr::from_ref(query)) {
+            let size = self.sizes.entry(name).or_default();
+            *size = (self.size - start).max(*size);
+            self.size = start;
+        }
+    }
+
+    fn add_table(&mut self, name: &ast::ObjectName) -> ControlFlow<Error> {
+        let name = name.0.last().and_then(ast::ObjectNamePart::as_ident);
+        let named = name.and_then(|name| self.sizes.get(&name.value.to_lowercase()));
+        self.add(TABLE_SIZE + named.unwrap_or(&0))
+    }
 }
 
 fn copies_operand(expr: &ast::Expr) -> bool {
@@ -100,16 +154,23 @@ impl Visitor for Checker {
         flow(if matches!(statement, ast::Statement::Query(_)) { Ok(()) } else { Err(writes()) })
     }
 
-    fn pre_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Error> {
+    fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Error> {
+        self.plan.enter(query)?;
         deepen(&mut self.queries, QUERIES_DEEP_MAX)
     }
 
-    fn post_visit_query(&mut self, _: &ast::Query) -> ControlFlow<Error> {
+    fn post_visit_query(&mut self, query: &ast::Query) -> ControlFlow<Error> {
+        self.plan.leave(query);
         self.queries -= 1;
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_relation(&mut self, name: &ast::ObjectName) -> ControlFlow<Error> {
+        self.plan.add_table(name)
+    }
+
     fn pre_visit_expr(&mut self, expr: &ast::Expr) -> ControlFlow<Error> {
+        self.plan.add(1)?;
         self.copies += usize::from(copies_operand(expr));
         if self.copies > COPIES_DEEP_MAX {
             let text =

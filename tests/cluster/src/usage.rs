@@ -87,10 +87,20 @@ pub fn all_stopped(pid: u32) -> bool {
 /// writes.
 #[track_caller]
 pub fn bytes_written(pid: u32) -> u64 {
+    io_counter(pid, "write_bytes: ")
+}
+
+/// The bytes that the process with this id has read from files so far, cached or not.
+#[track_caller]
+pub fn bytes_read(pid: u32) -> u64 {
+    io_counter(pid, "rchar: ")
+}
+
+#[track_caller]
+fn io_counter(pid: u32, name: &str) -> u64 {
     let text = read(&format!("/proc/{pid}/io"));
-    text.lines()
-        .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
-        .expect("the system counts them")
+    let count = text.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
+    count.expect("the system counts them")
 }
 
 /// Removes the files below a folder from the page cache, as far as they are synced.

@@ -32,6 +32,7 @@ mod gaps;
 mod graceful_stop;
 mod group_zero_log;
 mod groups;
+mod growth;
 mod health;
 mod http;
 mod idempotence;

@@ -151,6 +151,16 @@ class Values(Case):
         self.assertIn("levels", self.failure("select " + "(" * 5000 + "1" + ")" * 5000))
         self.assertIn("levels", self.failure("select " + "(" * 60 + "true" + " between true and true)" * 60))
 
+    def test_a_with_clause_counts_wherever_it_is_named(self):
+        def chain(count, body):
+            clauses = [f"c{n + 1} as ({body.format(f'c{n}')})" for n in range(count)]
+            return f"with c0 as (select 1 n), {', '.join(clauses)} select count(*) from c{count}"
+
+        twice = "select n from {0} union all select n from {0}"
+        self.assertEqual(self.rows(chain(5, twice)), [(32,)])
+        self.assertEqual(self.rows(chain(80, "select n from {0}")), [(1,)])
+        self.assertIn("4000 tables and subqueries", self.failure(chain(16, twice)))
+
     def test_answers_are_those_of_postgresql(self):
         self.topic("copies", lines(*({"n": n} for n in [1, 1, 1, 2, 3])))
         for query, rows in [

@@ -194,6 +194,23 @@ mod tests {
     }
 
     #[test]
+    fn dropping_older_ranges_changes_neither_the_newest_nor_the_counts() {
+        let with_older = || {
+            let mut known = known();
+            known.jobs.extend((50..100).map(|number| range(2, 2 * number..2 * number + 1)));
+            known
+        };
+        let newest = |known: &Known| Vec::from_iter(known.newest_first().take(6).map(|it| it.jobs));
+        let mut kept = with_older();
+        kept.drop_older(5);
+        assert_eq!((kept.jobs.len(), kept.has_more), (6, true));
+        assert_eq!(
+            (newest(&kept), kept.reasons()),
+            (newest(&with_older()), with_older().reasons())
+        );
+    }
+
+    #[test]
     fn a_choice_by_reason_tells_of_the_jobs_without_one() {
         let mut known = known();
         assert!(known.keep_reason("down").is_some_and(|text| text.starts_with("13 dead jobs")));

@@ -172,6 +172,31 @@ fn members_and_groups_have_a_size_limit() {
     assert_eq!((0..20).position(|id| join(id, 500_000).is_some()), Some(16));
 }
 
+/// The node has found so many topics for the member's pattern.
+fn match_topics(member: &mut Beat, count: u64) {
+    let matches = (1..=count).map(|number| format!("shop.{number:026}")).collect();
+    let topics = (1..=count).map(|number| (TopicId(number), 1)).collect();
+    let pattern = r"shop\..*".to_owned();
+    member.subscription = Some(Subscription { pattern, matches, topics, ..Default::default() });
+    member.as_of = LogIndex(count);
+}
+
+#[test]
+fn a_patterns_matches_count_once_and_new_topics_expel_nobody() {
+    let mut world = World::new();
+    let mut members = Vec::from_iter((0..150).map(|id| member(&id.to_string(), 1)));
+    // The last count is too large even for one member.
+    for count in [1000, 1200, 9000] {
+        for member in &mut members {
+            match_topics(member, count);
+            world.beat(member);
+        }
+    }
+    let described = world.coordinator.shared["g"].describe();
+    assert_eq!((described.members.len(), described.topics().len()), (150, 1200));
+    assert!(described.members.iter().flat_map(|it| &it.shared).all(|it| it.is_outgrown));
+}
+
 fn of_kafka(id: &str, instance: &str) -> Beat {
     Beat { sequence: None, instance: Some(instance.into()), ..member(id, 4) }
 }
