@@ -90,8 +90,8 @@ mod turns;
 pub mod machines {
     pub use crate::consumer::position::Position;
     pub use crate::producer::queue::{
-        Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord,
-        Refused, Send,
+        Caller, Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed,
+        QueuedRecords, Refused, Send,
     };
     pub use crate::retry::{Next, Retry, Tries};
     pub use crate::shared::member::{Change, Member, Sent};
@@ -127,7 +127,9 @@ pub use messages::{Message, Messages};
 pub use offsets::OffsetsQuery;
 pub use options::ClientOptions;
 pub use producer::transactional::{Sent, Transaction, TransactionOptions, TransactionalProducer};
-pub use producer::{Delivered, Deliveries, Delivery, Producer, ProducerOptions, Undelivered};
+pub use producer::{
+    BatchResult, Delivered, Deliveries, Delivery, Producer, ProducerOptions, Undelivered,
+};
 #[doc(hidden)]
 pub use router::Router;
 pub use security::Security;

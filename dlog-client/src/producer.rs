@@ -10,6 +10,7 @@ mod encrypting;
 mod finishing;
 mod in_flight;
 mod link;
+mod many;
 pub(crate) mod queue;
 mod together;
 pub(crate) mod transactional;
@@ -38,11 +39,11 @@ use link::Links;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-pub use together::Deliveries;
-use together::{Call, Reply};
+use together::Reply;
+pub use together::{BatchResult, Deliveries};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 /// Bytes that a queued record costs in addition to its own, for its entries in the queue and in a
@@ -270,7 +271,7 @@ impl Producer {
         let (topic, partition, pending, delivery) = self.prepare(topic, partition, record).await?;
         // No code below awaits, so a cancelled call can't take capacity without queueing its
         // record.
-        self.to_queue(&topic, partition, Command::Record(pending));
+        self.to_queue(&topic, partition, Command::Records(pending));
         Ok(delivery)
     }
 
@@ -281,17 +282,15 @@ impl Producer {
         mut record: Record,
     ) -> Result<Delivery, Error> {
         let shared = &self.inner.shared;
-        let cost = shared.ready(&topic.name, &mut record)?;
+        let cost = shared.ready(&topic.name, &mut record, now)?;
         let deadline = shared.clock.now().plus(shared.options.timeout);
         let (room, deadline) =
             self.room(cost.min(shared.options.in_flight_bytes), deadline).await?;
-        let partition = self.choose(topic, None, &record, cost)?;
+        let partition = self.chooser(topic).choose(None, &record, cost)?;
         let (reply, answer) = oneshot::channel();
-        self.to_queue(
-            topic,
-            partition,
-            Command::Record(Pending { record, deadline, reply: Reply::Alone(reply), room }),
-        );
+        let pending =
+            Pending { records: [record].into(), deadline, reply: Reply::Alone(reply), room };
+        self.to_queue(topic, partition, Command::Records(pending));
         Ok(Delivery { answer })
     }
 
@@ -303,51 +302,13 @@ impl Producer {
         mut record: Record,
     ) -> Result<(Arc<Topic>, PartitionIndex, Pending, Delivery), Error> {
         let name = topic_name(topic)?;
-        let cost = self.inner.shared.ready(&name, &mut record)?;
+        let cost = self.inner.shared.ready(&name, &mut record, now)?;
         let (topic, room, deadline) = self.admit(&name, partition, cost).await?;
-        let partition = self.choose(&topic, partition, &record, cost)?;
+        let partition = self.chooser(&topic).choose(partition, &record, cost)?;
         let (reply, answer) = oneshot::channel();
-        let pending = Pending { record, deadline, reply: Reply::Alone(reply), room };
+        let pending =
+            Pending { records: [record].into(), deadline, reply: Reply::Alone(reply), room };
         Ok((topic, partition, pending, Delivery { answer }))
-    }
-
-    /// Queues many records in one call. Each goes to the partition paired with it or, without one,
-    /// to the partition that [`Producer::send`] would choose. For small records, one call costs
-    /// much less than a `send` for each. Returns once there is capacity for all records; the
-    /// [`Deliveries`] then say for each whether it was acknowledged. Records of one partition keep
-    /// their order, and share batches as far as they fit.
-    ///
-    /// The call is not a transaction: some records may be acknowledged while others fail. Send
-    /// about one batch for each partition, or a few hundred records, in one call: with more, the
-    /// first records only wait until there is capacity for the last. Safe to cancel, as
-    /// [`Producer::send`]: either all records are queued, or none.
-    ///
-    /// # Errors
-    /// Those of [`Producer::send`]. If one record is refused, none is sent.
-    pub async fn send_all(
-        &self,
-        topic: &str,
-        mut records: Vec<(Option<u32>, Record)>,
-    ) -> Result<Deliveries, Error> {
-        let name = topic_name(topic)?;
-        let costs = records.iter_mut().map(|(_, record)| self.inner.shared.ready(&name, record));
-        let costs = costs.collect::<Result<Vec<usize>, Error>>()?;
-        let highest = records.iter().filter_map(|(partition, _)| *partition).max();
-        let (topic, mut room, deadline) = self.admit(&name, highest, costs.iter().sum()).await?;
-        let (call, deliveries) = Call::new(records.len());
-        let mut queues: BTreeMap<PartitionIndex, Vec<Pending>> = BTreeMap::new();
-        for (number, ((partition, record), cost)) in records.into_iter().zip(costs).enumerate() {
-            let partition = self.choose(&topic, partition, &record, cost)?;
-            // If the records cost more than the producer's limit, the first ones hold all of the
-            // capacity.
-            let room = room.split(cost.min(room.num_permits())).expect("no more than there is");
-            let reply = Reply::Together(Arc::clone(&call), number);
-            queues.entry(partition).or_default().push(Pending { record, deadline, reply, room });
-        }
-        for (partition, pending) in queues {
-            self.to_queue(&topic, partition, Command::Records(pending));
-        }
-        Ok(deliveries)
     }
 
     /// Returns when every earlier record is acknowledged or has failed; the records' [`Delivery`]s
@@ -446,25 +407,9 @@ impl Producer {
         }
     }
 
-    fn choose(
-        &self,
-        topic: &Topic,
-        partition: Option<u32>,
-        record: &Record,
-        cost: usize,
-    ) -> Result<PartitionIndex, Error> {
-        let count = topic.partitions.len() as u32;
-        let chosen = match (partition, &record.key) {
-            (Some(partition), _) => partition,
-            (None, Some(key)) => topic.partitioner.unwrap_or_default().partition(key, count),
-            (None, None) => {
-                let led = |index: u32| topic.partitions[index as usize].leader.is_some();
-                let mut sticky = self.inner.sticky.lock().unwrap_or_else(PoisonError::into_inner);
-                sticky.choose(topic.id, (count, led), cost, self.inner.shared.options.batch_bytes)
-            }
-        };
-        topic.route(PartitionIndex(chosen))?;
-        Ok(PartitionIndex(chosen))
+    fn chooser<'a>(&'a self, topic: &'a Topic) -> Chooser<'a> {
+        let sticky = self.inner.sticky.lock().unwrap_or_else(PoisonError::into_inner);
+        Chooser { topic, sticky, batch_bytes: self.inner.shared.options.batch_bytes }
     }
 
     fn to_queue(&self, topic: &Topic, partition: PartitionIndex, command: Command) {
@@ -494,9 +439,43 @@ impl Producer {
     }
 }
 
+/// Chooses the partitions of one call's records.
+struct Chooser<'a> {
+    topic: &'a Topic,
+    sticky: MutexGuard<'a, Sticky<TopicId>>,
+    batch_bytes: usize,
+}
+
+impl Chooser<'_> {
+    fn choose(
+        &mut self,
+        partition: Option<u32>,
+        record: &Record,
+        cost: usize,
+    ) -> Result<PartitionIndex, Error> {
+        let topic = self.topic;
+        let count = topic.partitions.len() as u32;
+        let chosen = match (partition, &record.key) {
+            (Some(partition), _) => partition,
+            (None, Some(key)) => topic.partitioner.unwrap_or_default().partition(key, count),
+            (None, None) => {
+                let led = |index: u32| topic.partitions[index as usize].leader.is_some();
+                self.sticky.choose(topic.id, (count, led), cost, self.batch_bytes)
+            }
+        };
+        topic.route(PartitionIndex(chosen))?;
+        Ok(PartitionIndex(chosen))
+    }
+}
+
 impl Shared {
     /// Checks a record, and gives it a time if it has none. Returns its cost as it will be sent.
-    fn ready(&self, topic: &TopicName, record: &mut Record) -> Result<usize, Error> {
+    fn ready(
+        &self,
+        topic: &TopicName,
+        record: &mut Record,
+        now: impl FnOnce() -> TimestampMs,
+    ) -> Result<usize, Error> {
         record
             .check()
             .map_err(|error| Error::rejected(ErrorCode::BatchTooLarge, error.to_string()))?;

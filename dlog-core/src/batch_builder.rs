@@ -71,6 +71,36 @@ impl BatchBuilder {
     /// record into the next; [`BatchError::Record`]: no batch can hold the record, or its time
     /// stamp is too far from the first record's.
     pub fn push(&mut self, record: &Record) -> Result<(), BatchError> {
+        self.push_up_to(record, BATCH_BYTES_MAX)
+    }
+
+    /// Adds records in order while the batch stays within `bytes_max`, and returns their number.
+    /// Only the first record of a batch may exceed that.
+    ///
+    /// # Errors
+    /// If the batch is empty, and no batch can hold the first record.
+    pub fn push_within<'a>(
+        &mut self,
+        records: impl IntoIterator<Item = &'a Record>,
+        bytes_max: usize,
+    ) -> Result<usize, BatchError> {
+        let before = self.records;
+        for record in records {
+            if self.is_empty() {
+                self.push(record)?;
+            } else if self.push_up_to(record, bytes_max.min(BATCH_BYTES_MAX)).is_err() {
+                break;
+            }
+        }
+        Ok((self.records - before) as usize)
+    }
+
+    /// Makes room for so many bytes of records, so that they aren't moved while the batch grows.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve_exact(bytes);
+    }
+
+    fn push_up_to(&mut self, record: &Record, max: usize) -> Result<(), BatchError> {
         let number = self.records;
         if self.rules != Rules::Stored {
             record.check().map_err(|error| BatchError::Record { number, error })?;
@@ -86,8 +116,8 @@ impl BatchBuilder {
             .ok_or(BatchError::Record { number, error: crate::RecordError::Timestamp })?;
         let body_bytes = record.body_bytes(delta, i64::from(number));
         let bytes = self.bytes.len() + varint::encoded_bytes(body_bytes as i64) + body_bytes;
-        if bytes > BATCH_BYTES_MAX && self.rules != Rules::Stored {
-            return Err(BatchError::TooLarge { bytes, max: BATCH_BYTES_MAX });
+        if bytes > max && self.rules != Rules::Stored {
+            return Err(BatchError::TooLarge { bytes, max });
         }
         if number == 0 {
             self.base_timestamp = record.timestamp;

@@ -3,11 +3,11 @@
 
 use super::link::{Link, LinkEvent, SendPermit};
 use super::queue::{
-    Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecord,
+    Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecords,
     Refused, Send,
 };
 use super::together::Reply;
-use super::{Delivered, Shared, note_first};
+use super::{Shared, note_first};
 use crate::backoff::random_seed;
 use crate::clock::TICK;
 use crate::deadline::Deadline;
@@ -18,7 +18,7 @@ use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{MonotonicTime, Offset, PartitionIndex, Record, TopicId, TopicName};
 use dlog_protocol::convert::PRODUCE_TIMEOUT_MS_MAX;
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,9 +30,7 @@ use tokio::time::Instant;
 /// A message to a queue's task.
 #[derive(Debug)]
 pub(crate) enum Command {
-    Record(Pending),
-    /// Several records at once. No batch is sealed before all of them are queued.
-    Records(Vec<Pending>),
+    Records(Pending),
     /// Answer once every earlier record is acknowledged or has failed.
     Flush(oneshot::Sender<()>),
     /// The records that follow belong to this transaction.
@@ -51,10 +49,10 @@ pub(crate) struct OpenTransaction {
     pub(crate) is_committed: Arc<AtomicBool>,
 }
 
-/// A record on its way to the queue.
+/// Records of one call on their way to the queue.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    pub(crate) record: Record,
+    pub(crate) records: VecDeque<Record>,
     pub(crate) deadline: MonotonicTime,
     pub(crate) reply: Reply,
     pub(crate) room: OwnedSemaphorePermit,
@@ -250,11 +248,7 @@ impl Driver {
     fn take(&mut self, command: Command) {
         self.expire_data_key();
         match command {
-            Command::Record(pending) => self.give(self.shared.clock.now(), pending),
-            Command::Records(records) => {
-                let now = self.shared.clock.now();
-                records.into_iter().for_each(|pending| self.give(now, pending));
-            }
+            Command::Records(pending) => self.give(pending),
             Command::Flush(reply) => self.flushes.push((self.queue.flush(), reply)),
             Command::Begin(transaction) => {
                 self.queue.begin_transaction(transaction.producer);
@@ -271,20 +265,21 @@ impl Driver {
         }
     }
 
-    fn give(&mut self, now: MonotonicTime, Pending { mut record, deadline, reply, room }: Pending) {
+    fn give(&mut self, Pending { mut records, deadline, reply, room }: Pending) {
         let cost = room.num_permits();
         match &mut self.room {
             Some(held) => held.merge(room),
             None => self.room = Some(room),
         }
-        // A queue that has stopped refuses the record, so none is sent plain.
+        // A queue that has stopped refuses the records, so none is sent plain.
         if let Some(sealer) = &mut self.sealer
             && self.queue.stopped().is_none()
-            && let Err(error) = sealer.seal_checked(&mut record)
+            && let Err(error) = records.iter_mut().try_for_each(|it| sealer.seal_checked(it))
         {
             self.queue.stop(&error);
         }
-        self.queue.push(now, QueuedRecord { record, cost, deadline, waiter: reply });
+        let now = self.shared.clock.now();
+        self.queue.push(now, QueuedRecords { records, cost, deadline, waiter: reply });
     }
 
     fn answer_flushes(&mut self) {
@@ -349,10 +344,10 @@ impl Driver {
         for output in self.queue.outputs() {
             match output {
                 Output::Tell(reply, result) => {
-                    let delivered = |offset| Delivered { partition: self.partition.0, offset };
-                    reply.tell(
-                        result.map(delivered).inspect_err(|error| self.shared.count_failure(error)),
-                    );
+                    if let Err(error) = &result {
+                        self.shared.count_failures(error, reply.records());
+                    }
+                    reply.tell(self.partition.0, result);
                 }
                 Output::Release(bytes) => {
                     drop(self.room.as_mut().and_then(|room| room.split(bytes)))

@@ -43,10 +43,10 @@ impl Producer {
 }
 
 impl super::Shared {
-    pub(super) fn count_failure(&self, error: &Error) {
+    pub(super) fn count_failures(&self, error: &Error, records: usize) {
         let mut undelivered = self.undelivered.lock().unwrap_or_else(PoisonError::into_inner);
-        undelivered.get_or_insert_with(|| Undelivered { first: error.clone(), count: 0 }).count +=
-            1;
+        let none = || Undelivered { first: error.clone(), count: 0 };
+        undelivered.get_or_insert_with(none).count += records as u64;
     }
 }
 

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use dlog_core::{ErrorCode, ErrorDetail, MonotonicTime, NodeId, Offset, Outcome, Stage};
 use std::time::Duration;
 
-/// The caller that waits for one record.
+/// The caller that waits for consecutive records of a batch.
 #[derive(Debug)]
 pub(crate) struct Waiter<W> {
+    pub(crate) records: u64,
     pub(crate) deadline: MonotonicTime,
     /// Its share of the producer's bytes in flight. It is released with the whole batch, which
     /// stays in memory until then.
@@ -60,6 +61,10 @@ impl<W> InFlightBatch<W> {
         }
     }
 
+    pub(crate) fn records(&self) -> u64 {
+        self.waiters.iter().map(|waiter| waiter.records).sum()
+    }
+
     /// The outcome of the batch if the producer gives it up now.
     pub(crate) fn outcome(&self) -> Outcome {
         if self.unanswered.is_empty() { Outcome::Rejected } else { Outcome::Unknown }
@@ -99,8 +104,10 @@ impl<W> InFlightBatch<W> {
 
     fn settled(self, told: impl Fn(u64) -> Result<Offset, Error>, outputs: &mut Vec<Output<W>>) {
         let cost = self.cost;
-        for (number, waiter) in self.waiters.into_iter().enumerate() {
-            outputs.extend(waiter.waiter.map(|waiter| Output::Tell(waiter, told(number as u64))));
+        let mut number = 0;
+        for Waiter { waiter, records, .. } in self.waiters {
+            outputs.extend(waiter.map(|waiter| Output::Tell(waiter, told(number))));
+            number += records;
         }
         outputs.push(Output::Release(cost));
     }
@@ -172,6 +179,7 @@ mod tests {
     /// A batch of records with these deadlines, seconds from now.
     fn in_flight(seconds: &[u64]) -> InFlightBatch<usize> {
         let waiter = |(number, seconds): (usize, &u64)| Waiter {
+            records: 1,
             deadline: after(*seconds),
             cost: 5,
             waiter: Some(number),

@@ -31,6 +31,7 @@ use dlog_core::{
     Record,
 };
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 /// How long the oldest batch may be unanswered before the queue looks for another leader. A leader
@@ -61,23 +62,45 @@ pub struct PartitionQueueOptions {
     pub stops: Option<Duration>,
 }
 
-/// A record that isn't in a sealed batch yet.
+/// Records of one call that aren't in a sealed batch yet.
 #[derive(Debug)]
-pub struct QueuedRecord<W> {
-    /// Its timestamp is already set.
-    pub record: Record,
-    /// Its share of the producer's bytes in flight, which [`Output::Release`] returns.
+pub struct QueuedRecords<W> {
+    /// At least one. Their timestamps are already set.
+    pub records: VecDeque<Record>,
+    /// Their share of the producer's bytes in flight, which [`Output::Release`] returns.
     pub cost: usize,
-    /// When the caller gives up. Never earlier than the deadline of the record before.
+    /// When the caller gives up. Never earlier than the deadline of the records before.
     pub deadline: MonotonicTime,
     /// The caller that gets the result.
     pub waiter: W,
 }
 
+/// Waits for the result of consecutive records.
+pub trait Caller {
+    /// Makes another caller of the first `count` records, because they go into an earlier batch.
+    #[must_use]
+    fn split_front(&mut self, count: usize) -> Self;
+}
+
+/// The records' own numbers.
+impl Caller for Range<u64> {
+    fn split_front(&mut self, count: usize) -> Range<u64> {
+        self.start += count as u64;
+        self.start - count as u64..self.start
+    }
+}
+
+#[cfg(test)]
+impl QueuedRecords<Range<u64>> {
+    fn one(record: Record, cost: usize, deadline: MonotonicTime, number: u64) -> Self {
+        QueuedRecords { records: [record].into(), cost, deadline, waiter: number..number + 1 }
+    }
+}
+
 /// An output of a queue.
 #[derive(Debug)]
 pub enum Output<W> {
-    /// Give a record's caller its offset or its error. Each caller gets one result.
+    /// Give a caller the offset of its first record, or its error. Each caller gets one result.
     Tell(W, Result<Offset, Error>),
     /// Release this many bytes of records in flight.
     Release(usize),
@@ -162,7 +185,7 @@ struct Way {
     fastest: Option<Duration>,
 }
 
-/// The queue of one partition. `W` identifies the caller that waits for a record.
+/// The queue of one partition. `W` identifies a caller that waits for records.
 ///
 /// Invariants (checked by `assert_invariants`): the batches in flight are in the order of their
 /// numbers; at most [`PRODUCER_WINDOW_BATCHES`] are in flight; a batch has an `attempt` only while
@@ -170,10 +193,10 @@ struct Way {
 #[derive(Debug)]
 pub struct PartitionQueue<W> {
     options: PartitionQueueOptions,
-    queue: VecDeque<(QueuedRecord<W>, MonotonicTime)>,
+    queue: VecDeque<(QueuedRecords<W>, MonotonicTime)>,
     queued_bytes: usize,
     in_flight_batches: VecDeque<InFlightBatch<W>>,
-    /// The number that the next record gets.
+    /// The number that the records of the next push get.
     next_number: u64,
     /// Until all records with a lower number are acknowledged or have failed, batches are sent
     /// without linger.
@@ -201,7 +224,7 @@ pub struct PartitionQueue<W> {
     outputs: Vec<Output<W>>,
 }
 
-impl<W> PartitionQueue<W> {
+impl<W: Caller> PartitionQueue<W> {
     /// An empty queue.
     pub fn new(options: PartitionQueueOptions) -> PartitionQueue<W> {
         // An idempotent append may be sent again even if its outcome is unknown.
@@ -230,8 +253,9 @@ impl<W> PartitionQueue<W> {
         }
     }
 
-    /// Adds a record to the queue.
-    pub fn push(&mut self, now: MonotonicTime, given: QueuedRecord<W>) {
+    /// Adds records to the queue.
+    pub fn push(&mut self, now: MonotonicTime, given: QueuedRecords<W>) {
+        debug_assert!(!given.records.is_empty());
         self.next_number += 1;
         match &self.stopped {
             Some(error) => refuse(given, error, &mut self.outputs),
@@ -259,8 +283,8 @@ impl<W> PartitionQueue<W> {
         self.closing && self.is_empty()
     }
 
-    /// All records with a lower number are acknowledged or have failed. Records are numbered from 0
-    /// in the order of their [`PartitionQueue::push`].
+    /// All records with a lower number are acknowledged or have failed. The records of one
+    /// [`PartitionQueue::push`] share their number, from 0.
     pub fn settled_below(&self) -> u64 {
         let queued = self.next_number - self.queue.len() as u64;
         self.in_flight_batches.front().map_or(queued, |in_flight| in_flight.first_number)
@@ -498,7 +522,7 @@ impl<W> PartitionQueue<W> {
     /// Checks the invariants in the type's documentation.
     fn assert_invariants(&self) {
         debug_assert!(
-            self.in_flight_batches.iter().is_sorted_by(|a, b| a.first_number < b.first_number)
+            self.in_flight_batches.iter().is_sorted_by(|a, b| a.first_number <= b.first_number)
         );
         debug_assert!(self.in_flight_batches.len() <= PRODUCER_WINDOW_BATCHES);
         debug_assert!(
@@ -510,8 +534,8 @@ impl<W> PartitionQueue<W> {
     }
 }
 
-/// Gives the caller of an unsent record its error.
-fn refuse<W>(given: QueuedRecord<W>, error: &Error, outputs: &mut Vec<Output<W>>) {
+/// Gives the caller of unsent records its error.
+fn refuse<W>(given: QueuedRecords<W>, error: &Error, outputs: &mut Vec<Output<W>>) {
     outputs.push(Output::Tell(given.waiter, Err(error.clone())));
     outputs.push(Output::Release(given.cost));
 }

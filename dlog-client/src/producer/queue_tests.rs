@@ -32,8 +32,9 @@ struct Model {
     now: MonotonicTime,
     idempotent: bool,
     stops: bool,
-    queue: PartitionQueue<u32>,
+    queue: PartitionQueue<Range<u64>>,
     given: u32,
+    pushes: u64,
     held: usize,
     told: BTreeMap<u32, Result<Offset, Outcome>>,
     finding: Option<Find>,
@@ -72,6 +73,7 @@ impl Model {
             stops,
             queue,
             given: 0,
+            pushes: 0,
             held: 0,
             told: BTreeMap::new(),
             finding: None,
@@ -88,9 +90,12 @@ impl Model {
         let mut unsent = Vec::new();
         for output in self.queue.outputs() {
             match output {
-                Output::Tell(record, result) => {
-                    let before = self.told.insert(record, result.map_err(|error| error.outcome()));
-                    assert!(before.is_none(), "record {record} is told of twice");
+                Output::Tell(records, result) => {
+                    for (place, record) in (0..).zip(records) {
+                        let own = result.as_ref().map(|first| first.plus(place));
+                        let before = self.told.insert(record as u32, own.map_err(Error::outcome));
+                        assert!(before.is_none(), "record {record} is told of twice");
+                    }
                 }
                 Output::Release(bytes) => self.held -= bytes,
                 Output::Find(find) => {
@@ -119,13 +124,19 @@ impl Model {
     }
 
     fn give(&mut self) {
-        let value = vec![b'v'; self.random.usize(0..200)];
-        let record = Record::new(TimestampMs(1), value).with_key(self.given.to_be_bytes().to_vec());
-        let cost = self.random.usize(1..300);
+        // Some calls have more records than a batch holds.
+        let numbers = self.given..self.given + [1, 1, 1, 2, 6][self.random.usize(0..5)];
+        let records = VecDeque::from_iter(numbers.clone().map(|number| {
+            let value = vec![b'v'; self.random.usize(0..200)];
+            Record::new(TimestampMs(1), value).with_key(number.to_be_bytes().to_vec())
+        }));
+        let cost = self.random.usize(1..300) * records.len();
         self.held += cost;
         let deadline = self.now.plus(Duration::from_secs(3));
-        self.queue.push(self.now, QueuedRecord { record, cost, deadline, waiter: self.given });
-        self.given += 1;
+        let waiter = numbers.start.into()..numbers.end.into();
+        self.queue.push(self.now, QueuedRecords { records, cost, deadline, waiter });
+        self.given = numbers.end;
+        self.pushes += 1;
     }
 
     fn find(&mut self, well: bool) {
@@ -329,7 +340,7 @@ impl Model {
             }
         }
         assert_eq!(self.held, 0, "all bytes are given back");
-        assert_eq!(self.queue.settled_below(), u64::from(self.given));
+        assert_eq!(self.queue.settled_below(), self.pushes);
     }
 }
 
@@ -398,17 +409,10 @@ fn as_much_again_follows_a_batch_on_its_way() {
         seed: 1,
         stops: None,
     });
-    let give = |queue: &mut PartitionQueue<usize>, cost: usize| {
+    let give = |queue: &mut PartitionQueue<Range<u64>>, cost: usize| {
         let deadline = now.plus(Duration::from_secs(1));
-        queue.push(
-            now,
-            QueuedRecord {
-                record: Record::new(TimestampMs(1), vec![b'v'; 9]),
-                cost,
-                deadline,
-                waiter: cost,
-            },
-        );
+        let record = Record::new(TimestampMs(1), vec![b'v'; 9]);
+        queue.push(now, QueuedRecords::one(record, cost, deadline, 0));
         queue.turn(now, || true);
         queue.outputs().into_iter().filter(|output| matches!(output, Output::Send(_))).count()
     };
@@ -433,15 +437,7 @@ fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
     for ms in 0..5000 {
         let now = MonotonicTime(1).plus(Duration::from_millis(ms));
         let record = Record { timestamp: TimestampMs(1), ..Record::default() };
-        queue.push(
-            now,
-            QueuedRecord {
-                record,
-                cost: 1,
-                deadline: now.plus(Duration::from_secs(9)),
-                waiter: ms,
-            },
-        );
+        queue.push(now, QueuedRecords::one(record, 1, now.plus(Duration::from_secs(9)), ms));
         while let Some((_, attempt, count)) = flying.pop_front_if(|(due, _, _)| *due <= ms) {
             queue.answered(now, attempt, Ok(Placed { first: Offset(1), last: Offset(count) }));
         }
@@ -455,7 +451,9 @@ fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
                     flying.push_back((ms + round_trip_ms, send.attempt, count));
                     batches += 1;
                 }
-                Output::Tell(pushed, _) if pushed > 1000 => longest = longest.max(ms - pushed),
+                Output::Tell(pushed, _) if pushed.start > 1000 => {
+                    longest = longest.max(ms - pushed.start)
+                }
                 _ => {}
             }
         }

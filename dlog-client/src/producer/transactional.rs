@@ -6,16 +6,18 @@
 
 mod session;
 
-use super::driver::{Command, OpenTransaction};
-use super::{Delivered, Delivery, Producer, ProducerOptions, runtime_ended};
+use super::driver::{Command, OpenTransaction, Pending};
+use super::many::{Divided, Records, Take};
+use super::{Delivered, Deliveries, Delivery, Producer, ProducerOptions, runtime_ended};
 use crate::client::Client;
 use crate::encryption::Encryption;
 use crate::error::Error;
+use crate::metadata::Topic;
 use dlog_core::{ErrorCode, Outcome, PartitionIndex, Record, TopicId};
 use dlog_protocol::Acks;
 use dlog_protocol::v1::CommitPositionsRequest;
 use session::Session;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -234,15 +236,53 @@ impl Transaction<'_> {
         record: Record,
     ) -> Result<Sent, Error> {
         self.open().await?;
+        let (topic, partition, pending, delivery) =
+            self.owner.producer.prepare(topic, partition, record).await?;
+        self.give(&topic, partition, pending)?;
+        Ok(Sent(delivery))
+    }
+
+    /// Queues the first of `records`, as [`Producer::send_some`] does.
+    ///
+    /// # Errors
+    /// As [`Transaction::send`], for the first record.
+    pub async fn send_some(
+        &mut self,
+        topic: &str,
+        records: &mut VecDeque<(Option<u32>, Record)>,
+    ) -> Result<Deliveries, Error> {
+        let sent = self.queue_some(topic, records).await;
+        sent.map_err(|error| error.with_outcome(Outcome::Rejected)).inspect_err(|it| self.fail(it))
+    }
+
+    async fn queue_some(
+        &mut self,
+        topic: &str,
+        records: &mut Records,
+    ) -> Result<Deliveries, Error> {
+        self.open().await?;
+        let Divided { topic, parts, deliveries } =
+            self.owner.producer.divide(topic, records, Take::AtLeastOne).await?;
+        for (partition, pending) in parts {
+            // The records of a queue that has ended get that as their result.
+            self.give(&topic, partition, pending).unwrap_or_else(|error| self.fail(&error));
+        }
+        Ok(deliveries)
+    }
+
+    fn give(
+        &mut self,
+        topic: &Topic,
+        partition: PartitionIndex,
+        pending: Pending,
+    ) -> Result<(), Error> {
         let producer = &self.owner.producer;
         let open = self.open.as_ref().expect("it was opened");
-        let (topic, partition, pending, delivery) =
-            producer.prepare(topic, partition, record).await?;
         let join =
-            || producer.with_queue(&topic, partition, Command::Begin(open.clone()), Clone::clone);
+            || producer.with_queue(topic, partition, Command::Begin(open.clone()), Clone::clone);
         let queue = self.queues.entry((topic.id, partition)).or_insert_with(join);
-        queue.send(Command::Record(pending)).map_err(|_| runtime_ended())?;
-        Ok(Sent(delivery))
+        let ended = |_| runtime_ended().with_outcome(Outcome::Rejected);
+        queue.send(Command::Records(pending)).map_err(ended)
     }
 
     /// Sends the queued records without linger, and waits until all are acknowledged or have

@@ -40,12 +40,21 @@ pub struct Listing {
     options: ListOptions,
     /// The partitions whose next page must be read first, each with its `after`.
     due: Vec<(u32, Bytes)>,
-    /// By key. The last entry of a page has the `after` of the next one.
-    entries: BTreeMap<Bytes, (Entry, Option<Bytes>)>,
+    /// The pages that have entries left, by the next key of each.
+    pages: BTreeMap<Bytes, Page>,
     misplaced: u64,
     /// The call for the last page of `due`, once it is made.
     reading: JoinSet<Result<v1::ListKeysResponse, Error>>,
     has_stream_failed: bool,
+}
+
+/// What is left of a partition's page.
+#[derive(Debug)]
+struct Page {
+    partition: u32,
+    entries: std::vec::IntoIter<v1::KeyEntry>,
+    /// The `after` of the next page.
+    next: Option<Bytes>,
 }
 
 impl Table {
@@ -53,16 +62,8 @@ impl Table {
     pub fn list(&self, options: ListOptions) -> Listing {
         let due =
             (0..self.partitions()).map(|partition| (partition, options.after.clone())).collect();
-        let (entries, misplaced, reading, has_stream_failed) = Default::default();
-        Listing {
-            table: self.clone(),
-            options,
-            due,
-            entries,
-            misplaced,
-            reading,
-            has_stream_failed,
-        }
+        let (pages, misplaced, reading, has_stream_failed) = Default::default();
+        Listing { table: self.clone(), options, due, pages, misplaced, reading, has_stream_failed }
     }
 
     pub(super) async fn page(
@@ -117,23 +118,26 @@ impl Listing {
                 self.reading.spawn(async move { table.page(partition, &options, after).await });
             }
             let page = ready!(self.reading.poll_join_next(context)).and_then(Result::ok);
-            let mut page = page.ok_or_else(|| {
+            let page = page.ok_or_else(|| {
                 Error::rejected(ErrorCode::Unavailable, "the runtime has ended")
             })??;
             self.due.pop();
             self.misplaced += u64::from(page.misplaced);
-            for entry in page.entries.into_iter().rev() {
-                self.entries
-                    .insert(entry.key.clone(), (Entry::new(partition, entry), page.next.take()));
-            }
-            self.due.extend(page.next.map(|after| (partition, after)));
+            self.keep(Page { partition, entries: page.entries.into_iter(), next: page.next });
         }
-        let Some((_, (entry, next))) = self.entries.pop_first() else {
-            return Poll::Ready(Ok(None));
-        };
-        self.due.extend(next.map(|after| (entry.partition, after)));
+        let Some((_, mut page)) = self.pages.pop_first() else { return Poll::Ready(Ok(None)) };
+        let entry = Entry::new(page.partition, page.entries.next().expect("it has a next key"));
+        self.keep(page);
         self.options.limit = self.options.limit.map(|limit| limit - 1);
         Poll::Ready(Ok(Some(entry)))
+    }
+
+    /// Keeps a page for its next key, or makes the next page due.
+    fn keep(&mut self, page: Page) {
+        match page.entries.as_slice().first() {
+            Some(first) => _ = self.pages.insert(first.key.clone(), page),
+            None => self.due.extend(page.next.map(|after| (page.partition, after))),
+        }
     }
 
     /// How many keys were left out so far, because they were written to the wrong partition before

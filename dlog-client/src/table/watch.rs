@@ -8,7 +8,7 @@ use crate::{Error, OffsetsQuery, ReadLevel};
 use bytes::Bytes;
 use dlog_core::table::{Coverage, check_prefix};
 use dlog_core::{ErrorCode, Offset, PartitionIndex};
-use follower::{Follower, Turn, Update};
+use follower::{Follower, Update};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
@@ -62,8 +62,8 @@ pub struct Watch {
     position: Bookmark,
     unsynced: BTreeSet<u32>,
     failure: Option<Error>,
-    /// That of the last event, which the caller may still hold.
-    turn: Turn,
+    /// With its partition. Its turn stays until the next call, as the caller holds its event.
+    current: (u32, Update),
     _followers: JoinSet<()>,
 }
 
@@ -115,7 +115,7 @@ impl Table {
             position,
             unsynced: (0..self.partitions()).collect(),
             failure: None,
-            turn: None,
+            current: Default::default(),
             _followers: followers,
         })
     }
@@ -170,14 +170,18 @@ impl Watch {
 
     fn poll_event(&mut self, context: &mut Context<'_>) -> Poll<Result<Event, Error>> {
         loop {
-            self.turn = None;
-            self.failure.clone().map_or(Ok(()), Err)?;
-            let ended = || Error::rejected(ErrorCode::Unavailable, "the watch's runtime has ended");
-            let (partition, update) =
-                ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
-            let Update { event, next, turn } =
-                update.inspect_err(|error| self.failure = Some(error.clone()))?;
-            self.turn = turn;
+            let partition = self.current.0;
+            let Some((event, next)) = self.current.1.steps.pop_front() else {
+                self.current.1.turn = None;
+                self.failure.clone().map_or(Ok(()), Err)?;
+                let ended =
+                    || Error::rejected(ErrorCode::Unavailable, "the watch's runtime has ended");
+                let (partition, update) =
+                    ready!(self.updates.poll_recv(context)).unwrap_or_else(|| (0, Err(ended())));
+                let update = update.inspect_err(|error| self.failure = Some(error.clone()))?;
+                self.current = (partition, update);
+                continue;
+            };
             self.position.offsets.insert(partition, next.0);
             match event {
                 Some(Event::Synced)

@@ -3,7 +3,27 @@
 
 use anyhow::Context;
 use dlog_core::text::{escape_json, escape_lines};
+use std::cell::RefCell;
 use std::io::{self, IsTerminal, Write};
+use std::sync::LazyLock;
+use std::task::Poll;
+
+/// Bytes of rows that are collected for one system call.
+const BUFFER_BYTES: usize = 64 << 10;
+
+static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+
+thread_local! {
+    static BUFFER: RefCell<Buffer> = RefCell::default();
+}
+
+/// What a thread has printed and not yet written.
+#[derive(Default)]
+struct Buffer {
+    bytes: Vec<u8>,
+    /// Rows may stay only while [`with_buffer`] will write them.
+    keeps_rows: bool,
+}
 
 /// The reader of standard output has gone.
 #[derive(Debug, thiserror::Error)]
@@ -34,8 +54,79 @@ pub fn print(text: &str) -> anyhow::Result<()> {
 /// # Errors
 /// See [`check`].
 pub fn raw(text: &str) -> anyhow::Result<()> {
-    let mut out = io::stdout().lock();
-    check(out.write_all(text.as_bytes()).and_then(|()| out.flush()))
+    row(text).and_then(|()| flush())
+}
+
+/// Prints one of many rows, as it is. It may be written, and fail, as late as when the command next
+/// waits or ends. So nothing must depend on its having been printed.
+///
+/// # Errors
+/// See [`check`].
+pub fn row(text: &str) -> anyhow::Result<()> {
+    add(|bytes| {
+        bytes.extend_from_slice(text.as_bytes());
+        Ok(())
+    })
+}
+
+/// As [`row`], for one JSON document on a line of its own.
+///
+/// # Errors
+/// See [`check`].
+pub fn json_row(value: &impl serde::Serialize) -> anyhow::Result<()> {
+    add(|bytes| {
+        let start = bytes.len();
+        let written = serde_json::to_writer(&mut *bytes, value);
+        written.inspect_err(|_| bytes.truncate(start)).context("can't write the result as JSON")?;
+        bytes.push(b'\n');
+        if *IS_TERMINAL {
+            let line = bytes.split_off(start);
+            bytes.extend_from_slice(escape_json(&line).as_bytes());
+        }
+        Ok(())
+    })
+}
+
+fn add(print: impl FnOnce(&mut Vec<u8>) -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let may_stay = BUFFER.with_borrow_mut(|buffer| {
+        print(&mut buffer.bytes).map(|()| buffer.keeps_rows && buffer.bytes.len() < BUFFER_BYTES)
+    })?;
+    if may_stay { Ok(()) } else { flush() }
+}
+
+/// Writes the rows so far.
+///
+/// # Errors
+/// See [`check`].
+pub fn flush() -> anyhow::Result<()> {
+    BUFFER.with_borrow_mut(|Buffer { bytes, .. }| {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let mut out = io::stdout().lock();
+        let result = out.write_all(bytes).and_then(|()| out.flush());
+        bytes.clear();
+        check(result)
+    })
+}
+
+/// Runs a command, and writes its rows whenever it waits, and at its end.
+///
+/// # Errors
+/// The command's, or see [`check`].
+pub async fn with_buffer<T>(
+    mut command: impl Future<Output = anyhow::Result<T>> + Unpin,
+) -> anyhow::Result<T> {
+    std::future::poll_fn(|context| {
+        BUFFER.with_borrow_mut(|buffer| buffer.keeps_rows = true);
+        let polled = std::pin::Pin::new(&mut command).poll(context);
+        BUFFER.with_borrow_mut(|buffer| buffer.keeps_rows = false);
+        match (polled, flush()) {
+            (Poll::Ready(Ok(_)) | Poll::Pending, Err(error)) => Poll::Ready(Err(error)),
+            (polled, _) => polled,
+        }
+    })
+    .await
 }
 
 /// Prints a line on standard output.
@@ -51,8 +142,7 @@ pub fn line(text: &str) -> anyhow::Result<()> {
 /// # Errors
 /// See [`check`].
 pub fn json(value: &impl serde::Serialize) -> anyhow::Result<()> {
-    let line = serde_json::to_string(value).context("can't write the result as JSON")? + "\n";
-    if io::stdout().is_terminal() { raw(&escape_json(line.as_bytes())) } else { raw(&line) }
+    json_row(value).and_then(|()| flush())
 }
 
 /// Prints a line on standard error. If nobody reads it, it is lost.

@@ -7,6 +7,7 @@ pub mod format;
 pub mod framing;
 mod kcat;
 pub mod malformed;
+pub mod pick;
 pub mod range;
 pub mod ranges;
 pub mod report;

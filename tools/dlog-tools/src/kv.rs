@@ -7,9 +7,9 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use dlog_client::encryption::is_sealed;
 use dlog_client::table::{Event, If, ListOptions, Table, WatchFrom};
 use dlog_client::{Offset, ReadLevel, Record};
+use dlog_core::TopicName;
 use dlog_core::limits::RECORD_VALUE_BYTES_MAX;
 use dlog_core::table::{PARTITIONER, check_key, check_prefix};
-use dlog_core::{TopicName, text};
 use dlog_format::cli::{ClientArgs, Output, runtime, similar};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::show::kv::{self as show, EntryJson, KeyWrittenJson};
@@ -218,7 +218,7 @@ fn write(args: WriteArgs, value: Option<Bytes>, if_absent: bool) -> anyhow::Resu
 async fn get(args: GetArgs) -> anyhow::Result<Exit> {
     let table = args.table.open().await?.with_read(args.read.level());
     let Some(entry) = table.get(args.key.clone()).await.context("can't read the key")? else {
-        let message = format!("table {} has no key {}", args.table.name, escaped(&args.key));
+        let message = format!("table {} has no key {}", args.table.name, show::cell(&args.key));
         return Err(ExitError { exit: Exit::KeyNotFound, message }.into());
     };
     if is_sealed(&Record {
@@ -266,15 +266,15 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
         (args.prefix.unwrap_or_default(), args.after.unwrap_or_default());
     (options.limit, options.values) = (args.count, args.values);
     let mut listing = table.open().await?.with_read(args.read.level()).list(options);
+    let mut line = String::new();
     while let Some(entry) = listing.next().await.context("can't list the keys")? {
-        match (table.output.is_json(), args.values) {
-            (true, values) => out::json(&EntryJson::new(entry, values))?,
-            (false, true) => {
-                out::raw(&format!("{}\t{}\n", escaped(&entry.key), escaped(&entry.value)))?
-            }
-            (false, false) => out::line(&escaped(&entry.key))?,
+        if table.output.is_json() {
+            out::json_row(&EntryJson::new(entry, args.values))?;
+        } else {
+            out::row(show::row(&entry, args.values, &mut line))?;
         }
     }
+    out::flush()?;
     if let count @ 1.. = listing.misplaced() {
         out::note(format!(
             "warning: {count} keys are left out, because they are in the wrong partition for \
@@ -294,21 +294,7 @@ async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
     while left > 0 {
         let event = watch.next().await.context("the watch has ended")?;
         left -= u64::from(matches!(event, Event::Put(_) | Event::Delete(_)));
-        out::json(&show::event_json(event, watch.cursor().as_ref()))?;
+        out::json_row(&show::event_json(event, watch.cursor().as_ref()))?;
     }
     Ok(Exit::Done)
-}
-
-/// Bytes as text for one cell of a line. Different bytes give different text.
-fn escaped(bytes: &[u8]) -> String {
-    bytes
-        .utf8_chunks()
-        .map(|chunk| {
-            format!(
-                "{}{}",
-                text::escape(&chunk.valid().replace('\\', r"\\")),
-                chunk.invalid().escape_ascii()
-            )
-        })
-        .collect()
 }

@@ -9,7 +9,6 @@ mod if_end;
 pub mod input;
 pub mod limit;
 pub mod line;
-pub mod pick;
 pub mod pipeline;
 pub mod reader;
 pub mod stamp;
@@ -26,6 +25,7 @@ use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::records::pick::Pointer;
 use dlog_format::records::ranges::Ranges;
 use dlog_format::records::time::Unit;
 use dlog_format::schemas::Registry;
@@ -37,7 +37,6 @@ use files::{FileStarts, Files, is_stdin};
 use input::InputError;
 use limit::Limit;
 use line::{KeySource, LineFormat};
-use pick::Pointer;
 use pipeline::{Pipeline, ReadProgress, RunResult, Target};
 use reader::Plan;
 use stamp::Stamp;
@@ -45,6 +44,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use transaction::{Interrupts, TransactionArgs};
+
+/// The most batches that are read and not yet acknowledged.
+const BATCHES_AHEAD_MAX: usize = 1024;
 
 #[derive(clap::Args, Debug)]
 #[command(group(clap::ArgGroup::new("keys").args(["key", "key_separator", "key_json"])))]
@@ -271,6 +273,9 @@ impl ProduceArgs {
             batch_bytes: self.batch_bytes,
             timeout: self.client.timeout(),
             create_missing: true,
+            // A record's timeout runs while it waits behind those that were read before it.
+            in_flight_bytes: (BATCHES_AHEAD_MAX * self.batch_bytes)
+                .min(ProducerOptions::default().in_flight_bytes),
             ..ProducerOptions::default()
         }
     }

@@ -79,7 +79,9 @@ async fn list(args: SchemaArgs) -> anyhow::Result<Exit> {
     if args.output.is_json() {
         out::json(&json!({"subjects": subjects}))?;
     } else {
-        subjects.iter().try_for_each(|subject| out::line(&dlog_core::text::escape(subject)))?;
+        subjects
+            .iter()
+            .try_for_each(|subject| out::row(&format!("{}\n", dlog_core::text::escape(subject))))?;
     }
     Ok(Exit::Done)
 }

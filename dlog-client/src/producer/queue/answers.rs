@@ -1,6 +1,6 @@
 //! Handles the answers to the batches in flight.
 
-use super::{Output, PartitionQueue, Placed, Refused, next_epoch};
+use super::{Caller, Output, PartitionQueue, Placed, Refused, next_epoch};
 use crate::error::Error;
 use dlog_core::batch::stamp_producer;
 use dlog_core::{ErrorCode, MonotonicTime, NodeId, Outcome, ProducerSequence};
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// of the errors.
 const RENEWALS_MAX: u32 = 3;
 
-impl<W> PartitionQueue<W> {
+impl<W: Caller> PartitionQueue<W> {
     /// Takes the answer to an attempt, or the error if the link closed before the answer came.
     /// Answers to abandoned attempts are ignored.
     pub fn answered(&mut self, now: MonotonicTime, attempt: u64, result: Result<Placed, Refused>) {
@@ -35,7 +35,7 @@ impl<W> PartitionQueue<W> {
     }
 
     fn on_ack(&mut self, at: usize, placed: Placed) {
-        let records = self.in_flight_batches[at].waiters.len() as u64;
+        let records = self.in_flight_batches[at].records();
         if placed.last.0.checked_sub(placed.first.0) != Some(records - 1) {
             let error = Error::rejected(
                 ErrorCode::Internal,

@@ -1,8 +1,10 @@
 //! Makes batches of the queued records, and sends them.
 
-use super::{Output, PartitionQueue, Send, next_epoch, refuse};
+use super::{Caller, Output, PartitionQueue, Send, next_epoch};
 use crate::error::Error;
+use crate::producer::cost;
 use crate::producer::in_flight::{InFlightBatch, Waiter};
+use bytes::Bytes;
 use dlog_core::batch::BatchError;
 use dlog_core::limits::PRODUCER_WINDOW_BATCHES;
 use dlog_core::{BatchBuilder, MonotonicTime, ProducerSequence};
@@ -11,7 +13,7 @@ use std::time::Duration;
 /// If no acknowledgement is faster, the time goes to the network, and not to a busy leader.
 const FAR: Duration = Duration::from_millis(60);
 
-impl<W> PartitionQueue<W> {
+impl<W: Caller> PartitionQueue<W> {
     /// Seals and sends the batches that may be sent now.
     pub(super) fn fill(&mut self, now: MonotonicTime, mut may_send: impl FnMut() -> bool) {
         while self.may_seal(now) && may_send() {
@@ -81,35 +83,24 @@ impl<W> PartitionQueue<W> {
     /// Makes a batch of the queued records. Records that no batch can hold fail; returns `None` if
     /// no others are left.
     fn seal(&mut self) -> Option<InFlightBatch<W>> {
-        let first_number = self.next_number - self.queue.len() as u64;
+        let bytes_max = self.options.batch_bytes;
         let mut builder = BatchBuilder::new(self.options.codec);
+        builder.reserve(self.queued_bytes.min(bytes_max));
         let mut waiters = Vec::new();
-        let mut refused = 0;
+        let mut first_number = 0;
         while let Some((given, _)) = self.queue.front() {
-            if !builder.is_empty()
-                && builder.estimated_bytes_with(&given.record) > self.options.batch_bytes
-            {
-                break;
+            if builder.is_empty() {
+                first_number = self.next_number - self.queue.len() as u64;
             }
-            let pushed = builder.push(&given.record);
-            if pushed.is_err() && !builder.is_empty() {
+            match builder.push_within(&given.records, bytes_max) {
                 // The batch is full, or the record's timestamp is too far from the first one's. The
                 // record begins the next batch.
-                break;
-            }
-            let (given, _) = self.queue.pop_front().expect("there is a front");
-            self.queued_bytes -= given.cost;
-            match pushed {
-                Ok(()) => {
-                    let deadline = given.deadline;
-                    let cost = given.cost;
-                    let waiter = Some(given.waiter);
-                    waiters.push(Waiter { deadline, cost, waiter });
-                }
+                Ok(0) => break,
+                Ok(count) => waiters.push(self.take_front(count)),
                 Err(error) => {
-                    refused += 1;
                     let error = unsendable(&error);
-                    refuse(given, &error, &mut self.outputs);
+                    let unsent = InFlightBatch::new(Bytes::new(), vec![self.take_front(1)], 0);
+                    unsent.failed(&error, &mut self.outputs);
                     self.stop_after(&error);
                 }
             }
@@ -126,16 +117,34 @@ impl<W> PartitionQueue<W> {
                     sequence.base_sequence =
                         ProducerSequence::advance(sequence.base_sequence, count);
                 }
-                Some(InFlightBatch::new(bytes, waiters, first_number + refused))
+                Some(InFlightBatch::new(bytes, waiters, first_number))
             }
             Err(error) => {
-                let unsent = InFlightBatch::new(bytes::Bytes::new(), waiters, first_number);
+                let unsent = InFlightBatch::new(Bytes::new(), waiters, first_number);
                 let error = unsendable(&error);
                 unsent.failed(&error, &mut self.outputs);
                 self.stop_after(&error);
                 None
             }
         }
+    }
+
+    /// Removes the first `count` records of the oldest call from the queue.
+    fn take_front(&mut self, count: usize) -> Waiter<W> {
+        let (given, _) = self.queue.front_mut().expect("the records are queued");
+        let deadline = given.deadline;
+        let (waiter, cost) = if count < given.records.len() {
+            let sum: usize = given.records.drain(..count).map(|record| cost(&record)).sum();
+            // Sealed records and those beyond the producer's limit were counted otherwise.
+            let cost = sum.min(given.cost);
+            given.cost -= cost;
+            (given.waiter.split_front(count), cost)
+        } else {
+            let (given, _) = self.queue.pop_front().expect("there is a front");
+            (given.waiter, given.cost)
+        };
+        self.queued_bytes -= cost;
+        Waiter { records: count as u64, deadline, cost, waiter: Some(waiter) }
     }
 
     /// Sends one batch on the link.

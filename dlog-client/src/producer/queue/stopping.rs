@@ -1,13 +1,13 @@
 //! Stops a queue at the first record that fails, so that the log has all of the queue's records up
 //! to one of them, and none after it.
 
-use super::PartitionQueue;
+use super::{Caller, PartitionQueue};
 use crate::error::Error;
 use crate::producer::in_flight::{InFlightBatch, timed_out};
 use dlog_core::{MonotonicTime, Outcome};
 use std::time::Duration;
 
-impl<W> PartitionQueue<W> {
+impl<W: Caller> PartitionQueue<W> {
     /// The error at which the queue stopped. Always `None` without
     /// [`PartitionQueueOptions::stops`](super::PartitionQueueOptions::stops).
     pub fn stopped(&self) -> Option<&Error> {

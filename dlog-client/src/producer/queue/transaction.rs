@@ -1,13 +1,13 @@
 //! A queue in a transaction. The coordinator gives it its epoch, so it begins none itself: at a gap
 //! in the sequence it stops, and the transaction fails.
 
-use super::PartitionQueue;
+use super::{Caller, PartitionQueue};
 use crate::error::Error;
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{ErrorCode, ProducerSequence};
 use std::time::Duration;
 
-impl<W> PartitionQueue<W> {
+impl<W: Caller> PartitionQueue<W> {
     /// Makes the records that follow part of the transaction with this producer id and epoch.
     /// Records that are left of the previous transaction fail, since that can only be an aborted
     /// one. The link to the leader stays.
@@ -35,11 +35,12 @@ impl<W> PartitionQueue<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Found, Output, PartitionQueueOptions, Placed, QueuedRecord, Refused};
+    use super::super::{Found, Output, PartitionQueueOptions, Placed, QueuedRecords, Refused};
     use super::*;
     use dlog_core::{
         BatchHeader, Codec, MonotonicTime, NodeId, Offset, ProducerId, Record, TimestampMs,
     };
+    use std::ops::Range;
 
     const NOW: MonotonicTime = MonotonicTime(1);
 
@@ -48,7 +49,7 @@ mod tests {
     }
 
     /// A queue in a transaction, with a link to its leader.
-    fn queue() -> PartitionQueue<()> {
+    fn queue() -> PartitionQueue<Range<u64>> {
         let mut queue = PartitionQueue::new(PartitionQueueOptions {
             place: "t/0".into(),
             codec: Codec::None,
@@ -66,10 +67,10 @@ mod tests {
 
     /// Pushes a record. Returns the attempt and the producer id, epoch and sequence of each batch
     /// that is sent, and the number of records that fail.
-    fn push(queue: &mut PartitionQueue<()>) -> (Vec<(u64, i64, i16, i32)>, usize) {
+    fn push(queue: &mut PartitionQueue<Range<u64>>) -> (Vec<(u64, i64, i16, i32)>, usize) {
         let (record, deadline) =
             (Record::new(TimestampMs(1), "v"), NOW.plus(Duration::from_secs(1)));
-        queue.push(NOW, QueuedRecord { record, cost: 1, deadline, waiter: () });
+        queue.push(NOW, QueuedRecords::one(record, 1, deadline, 0));
         queue.turn(NOW, || true);
         let (mut sent, mut failed) = (Vec::new(), 0);
         for output in queue.outputs() {
@@ -84,7 +85,7 @@ mod tests {
                         header.base_sequence,
                     ));
                 }
-                Output::Tell((), result) => failed += usize::from(result.is_err()),
+                Output::Tell(_, result) => failed += usize::from(result.is_err()),
                 Output::Find(_) => panic!("the link is kept"),
                 Output::Release(_) | Output::Abandon(_) => {}
             }

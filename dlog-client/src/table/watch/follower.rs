@@ -10,6 +10,7 @@ use dlog_core::table::{Coverage, LogMarks, changes};
 use dlog_core::{Codec, ErrorCode, Offset};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{KeyEntry, MetadataRequest};
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,11 +29,15 @@ const UNREAD_MAX: Duration = Duration::from_millis(250);
 /// How long a turn may wait for its response. A partition without a leader must not keep it.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
 
+/// The most events in one update.
+const EVENTS_AT_ONCE: usize = 256;
+
 /// An event of one partition, and the offset at which a watch would go on after it.
-#[derive(Debug)]
+type Step = (Option<Event>, Offset);
+
+#[derive(Debug, Default)]
 pub(super) struct Update {
-    pub event: Option<Event>,
-    pub next: Offset,
+    pub steps: VecDeque<Step>,
     pub turn: Turn,
 }
 
@@ -120,11 +125,20 @@ impl Follower {
     }
 
     async fn send(&self, event: Option<Event>, next: Offset, turn: &Turn) {
-        // The watch ends its tasks when it is dropped.
-        let _ = self
-            .updates
-            .send((self.partition, Ok(Update { event, next, turn: turn.clone() })))
-            .await;
+        self.send_steps([(event, next)].into(), turn).await;
+    }
+
+    async fn send_steps(&self, steps: VecDeque<Step>, turn: &Turn) {
+        if !steps.is_empty() {
+            let update = Update { steps, turn: turn.clone() };
+            // The watch ends its tasks when it is dropped.
+            let _ = self.updates.send((self.partition, Ok(update))).await;
+        }
+    }
+
+    /// Updates that wait for a slow caller keep their turns from others, so those are small.
+    fn is_full(&self, steps: &VecDeque<Step>) -> bool {
+        self.turns.is_some() || steps.len() >= EVENTS_AT_ONCE
     }
 
     async fn turn(&self) -> Turn {
@@ -184,10 +198,14 @@ impl Follower {
                 page => page?,
             };
             let indexed_to = *first.get_or_insert(Offset(page.indexed_to));
+            let mut steps = VecDeque::new();
             for entry in page.entries.into_iter().filter(|entry| entry.revision < indexed_to.0) {
-                self.send(Some(Event::Put(Entry::new(self.partition, entry))), indexed_to, &turn)
-                    .await;
+                steps.push_back((Some(Event::Put(Entry::new(self.partition, entry))), indexed_to));
+                if self.is_full(&steps) {
+                    self.send_steps(std::mem::take(&mut steps), &turn).await;
+                }
             }
+            self.send_steps(steps, &turn).await;
             match page.next {
                 Some(next) => after = next,
                 None => {
@@ -259,23 +277,25 @@ impl Follower {
         turn: &Turn,
         is_checked: &mut bool,
     ) -> Result<(), Error> {
+        let mut steps = VecDeque::new();
         for (key, record) in changes(batch, from).filter(|(key, _)| key.starts_with(&self.prefix)) {
             if self.table.partition_of(&key) != self.partition {
                 // The key may be older than the table. Otherwise no cursor must pass it.
                 if !std::mem::replace(is_checked, true) {
+                    self.send_steps(std::mem::take(&mut steps), turn).await;
                     check_layout(&self.table, true).await?;
                 }
             } else {
                 let event = if record.record.value.is_some() { Event::Put } else { Event::Delete };
                 let next = record.offset.plus(1);
-                self.send(
-                    Some(event(Entry::new(self.partition, KeyEntry::of_record(key, record)))),
-                    next,
-                    turn,
-                )
-                .await;
+                let entry = Entry::new(self.partition, KeyEntry::of_record(key, record));
+                steps.push_back((Some(event(entry)), next));
+                if self.is_full(&steps) {
+                    self.send_steps(std::mem::take(&mut steps), turn).await;
+                }
             }
         }
+        self.send_steps(steps, turn).await;
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 //! what its task would keep beside it.
 
 use bytes::Bytes;
-use dlog_client::machines::{Find, PartitionQueue, PartitionQueueOptions, QueuedRecord};
+use dlog_client::machines::{Find, PartitionQueue, PartitionQueueOptions, QueuedRecords};
 use dlog_consensus::Acks;
 use dlog_core::{Codec, LogId, MonotonicTime, Offset, ProducerId, Record, TimestampMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ pub struct QueueProducer {
     /// Its log.
     pub log: LogId,
     /// Its decisions; records are known by their numbers.
-    pub queue: PartitionQueue<u64>,
+    pub queue: PartitionQueue<std::ops::Range<u64>>,
     /// When its requests are to be answered.
     pub acks: Acks,
     /// Its id.
@@ -133,11 +133,11 @@ impl QueueProducer {
         let timestamp = TimestampMs(1_000_000 + number as i64);
         let record = Record { timestamp, key: Some(key), value: Some(value), headers: Vec::new() };
         let now_is = MonotonicTime(now);
-        let given = QueuedRecord {
-            record,
+        let given = QueuedRecords {
+            records: [record].into(),
             cost: COST,
             deadline: now_is.plus(self.timeout),
-            waiter: number,
+            waiter: number..number + 1,
         };
         self.queue.push(now_is, given);
         self.since.insert(number, now);

@@ -101,7 +101,7 @@ impl World {
         let mut unsent = Vec::new();
         for output in self.queues[queue].queue.outputs() {
             match output {
-                Output::Tell(record, result) => self.queue_reported(queue, record, result)?,
+                Output::Tell(one, result) => self.queue_reported(queue, one.start, result)?,
                 Output::Find(find) => {
                     let wait = self.client_random.u64(100..20_000) * MICROSECOND;
                     self.queues[queue].finding = Some(find);

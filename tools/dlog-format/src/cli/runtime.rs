@@ -31,7 +31,7 @@ fn block_on(command: Command<'_>) -> anyhow::Result<Exit> {
         .enable_all()
         .build()
         .context("can't start the runtime")?;
-    let result = runtime.block_on(command);
+    let result = runtime.block_on(out::with_buffer(command));
     // A thread that waits for input must not keep the process.
     runtime.shutdown_background();
     result

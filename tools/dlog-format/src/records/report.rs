@@ -32,13 +32,19 @@ impl Tally {
     pub fn warn(&mut self, warning: Option<String>) {
         self.warning = self.warning.take().or(warning);
     }
+
     /// A record of `bytes` (key and value) is acked.
     pub fn acked(&mut self, partition: u32, offset: u64, bytes: u64) {
-        self.acked += 1;
+        self.acked_all(partition, offset..offset + 1, bytes);
+    }
+
+    /// At least one record is acked. They have `bytes` together.
+    pub fn acked_all(&mut self, partition: u32, offsets: std::ops::Range<u64>, bytes: u64) {
+        self.acked += offsets.end - offsets.start;
         self.bytes += bytes;
-        let (first, last) = self.offsets.entry(partition).or_insert((offset, offset));
-        *first = offset.min(*first);
-        *last = offset.max(*last);
+        let (first, last) = self.offsets.entry(partition).or_insert((u64::MAX, 0));
+        *first = offsets.start.min(*first);
+        *last = (offsets.end - 1).max(*last);
     }
 
     /// The record of this line may be in the log or not.

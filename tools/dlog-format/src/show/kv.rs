@@ -1,6 +1,5 @@
 //! The entries, writes and events of a table as JSON.
 
-use super::to_value;
 use crate::records::envelope::{Field, HeaderJson};
 use bytes::Bytes;
 use dlog_client::Offset;
@@ -74,22 +73,61 @@ pub fn end_conflict_text(end: Offset) -> String {
     format!("the condition failed, and nothing was written: the partition ends at offset {end}")
 }
 
-pub fn event_json(event: Event, cursor: Option<&Cursor>) -> Value {
-    #[derive(Serialize)]
-    struct EventJson {
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum EventJson {
+    Reset {
+        op: &'static str,
+        partition: u32,
+    },
+    Other {
         op: &'static str,
         #[serde(flatten)]
         entry: Option<EntryJson>,
         cursor: Option<String>,
-    }
+    },
+}
+
+pub fn event_json(event: Event, cursor: Option<&Cursor>) -> EventJson {
     let (op, entry) = match event {
         Event::Put(entry) => ("put", Some(EntryJson::new(entry, true))),
         Event::Delete(entry) => {
             ("delete", Some(EntryJson { value: Some(Field(None)), ..EntryJson::new(entry, true) }))
         }
         Event::Synced => ("synced", None),
-        Event::Reset(partition) => return json!({"op": "reset", "partition": partition}),
+        Event::Reset(partition) => return EventJson::Reset { op: "reset", partition },
         _ => ("unknown", None),
     };
-    to_value(EventJson { op, entry, cursor: cursor.map(Cursor::to_string) })
+    EventJson::Other { op, entry, cursor: cursor.map(Cursor::to_string) }
+}
+
+/// Makes `line` the entry's line in a list.
+pub fn row<'a>(entry: &Entry, with_value: bool, line: &'a mut String) -> &'a str {
+    line.clear();
+    push_cell(line, &entry.key);
+    if with_value {
+        line.push('\t');
+        push_cell(line, &entry.value);
+    }
+    line.push('\n');
+    line
+}
+
+/// Bytes as text for one cell of a line. Different bytes give different text.
+pub fn cell(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    push_cell(&mut text, bytes);
+    text
+}
+
+fn push_cell(line: &mut String, bytes: &[u8]) {
+    // Without an early end, the compiler checks many bytes at once.
+    let is_plain = |all, byte: &u8| all & matches!(byte, b' '..=b'~') & (*byte != b'\\');
+    if bytes.iter().fold(true, is_plain) {
+        return line.push_str(str::from_utf8(bytes).expect("it is ASCII"));
+    }
+    for chunk in bytes.utf8_chunks() {
+        line.push_str(&dlog_core::text::escape(&chunk.valid().replace('\\', r"\\")));
+        line.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
 }

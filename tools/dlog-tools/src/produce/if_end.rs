@@ -1,8 +1,8 @@
 //! `dlog produce --if-end`: all lines are one batch, which is appended at one offset or not at all.
 
 use super::files::FileStarts;
-use super::pipeline::{RunResult, payload_bytes};
-use super::reader::{Plan, Records};
+use super::pipeline::RunResult;
+use super::reader::{Plan, Records, Source};
 use super::{ProduceArgs, end};
 use anyhow::ensure;
 use dlog_client::{Offset, Outcome};
@@ -31,19 +31,19 @@ pub async fn produce(
             .await?;
         Ok((read(args.plan(FileStarts::default(), encoding), input).await?, client))
     };
-    let (lines, client) = match prepare.await {
+    let (Records { sources, records }, client) = match prepare.await {
         Ok(ready) => ready,
         Err(error) => return args.nothing_sent(Some(error)),
     };
-    let records = lines.iter().map(|(_, line)| line.record.clone()).collect();
+    let records = records.into_iter().map(|(_, record)| record).collect();
     let began = Instant::now();
     let mut ended = RunResult::default();
     match client.admin().append_if(args.topic.as_str(), partition, Offset(expected), records).await
     {
         Ok(Ok(first)) => {
-            for (offset, (number, line)) in (first.0..).zip(&lines) {
-                ended.tally.acked(partition, offset, payload_bytes(&line.record));
-                let _ = args.verbose.then(|| out::line(&format!("{partition} {offset} {number}")));
+            for (offset, Source { line, bytes }) in (first.0..).zip(sources) {
+                ended.tally.acked(partition, offset, bytes);
+                let _ = args.verbose.then(|| out::line(&format!("{partition} {offset} {line}")));
             }
         }
         Ok(Err(conflict)) => {
@@ -61,7 +61,7 @@ pub async fn produce(
             return args.nothing_sent(Some(error.into()));
         }
         Err(error) => {
-            lines.iter().for_each(|(number, _)| ended.tally.unknown(*number));
+            sources.iter().for_each(|source| ended.tally.unknown(source.line));
             ended.error = Some((0, error.into()));
         }
     }
@@ -71,20 +71,21 @@ pub async fn produce(
 async fn read(plan: Plan, input: impl Read + Send + 'static) -> anyhow::Result<Records> {
     let (chunks, mut parsed) = mpsc::channel(1);
     std::thread::spawn(move || plan.read(input, chunks, oneshot::channel().0));
-    let mut lines = Records::new();
+    let mut lines = Records::default();
     let mut bytes = 0;
     let max = BATCH_BYTES_MAX as u64;
     while let Some(chunk) = parsed.recv().await {
         let chunk = chunk.map_err(|bad| bad.error)?;
         // An empty record takes seven bytes of a batch.
-        bytes += chunk.iter().map(|(_, line)| payload_bytes(&line.record) + 7).sum::<u64>();
+        bytes += chunk.sources.iter().map(|source| source.bytes + 7).sum::<u64>();
         ensure!(
             bytes <= max,
             "--if-end sends one batch, and the input has more than {}",
             units::show_bytes(max)
         );
-        lines.extend(chunk);
+        lines.sources.extend(chunk.sources);
+        lines.records.extend(chunk.records);
     }
-    ensure!(!lines.is_empty(), ExitError::usage("--if-end needs at least one record"));
+    ensure!(!lines.records.is_empty(), ExitError::usage("--if-end needs at least one record"));
     Ok(lines)
 }

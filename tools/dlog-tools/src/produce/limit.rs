@@ -6,6 +6,7 @@ use dlog_core::BatchBuilder;
 use dlog_core::error::ErrorDetail;
 use dlog_format::cli::similar;
 use dlog_format::units;
+use std::collections::VecDeque;
 
 /// The topic's `max.batch.bytes`, if it is known.
 pub struct Limit {
@@ -42,17 +43,25 @@ impl Limit {
             .unwrap_or(error)
     }
 
-    /// Whether a batch can hold the record.
-    ///
-    /// # Errors
+    /// How many of the first records a batch can hold, one by one. For the next, there is a
     /// `batch_too_large` with its size, the limit and what can be done.
-    pub async fn check(&mut self, record: &Record) -> Result<(), Error> {
-        if self.refuse(record).is_none() {
-            return Ok(());
+    pub async fn count_fitting(
+        &mut self,
+        records: &VecDeque<(Option<u32>, Record)>,
+    ) -> (usize, Option<Error>) {
+        if self.first_refused(records).is_some() {
+            // It may have been raised since.
+            self.ask().await;
+            if let Some((place, error)) = self.first_refused(records) {
+                return (place, Some(error));
+            }
         }
-        // It may have been raised since.
-        self.ask().await;
-        self.refuse(record).map_or(Ok(()), Err)
+        (records.len(), None)
+    }
+
+    fn first_refused(&self, records: &VecDeque<(Option<u32>, Record)>) -> Option<(usize, Error)> {
+        let mut numbered = records.iter().enumerate();
+        numbered.find_map(|(place, (_, record))| Some((place, self.refuse(record)?)))
     }
 
     fn refuse(&self, record: &Record) -> Option<Error> {

@@ -1,12 +1,12 @@
 //! One line of input becomes one record: its key, its value, its time.
 
 use super::encode::Encoding;
-use super::pick::{Pointer, pick, unquote};
 use super::stamp::Stamp;
 use bytes::Bytes;
 use dlog_client::encryption::is_sealed;
 use dlog_client::{Header, Record, TimestampMs};
 use dlog_format::records::framing::UsedSchemas;
+use dlog_format::records::pick::{Pointer, pick, unquote};
 use dlog_format::records::schedule::{self, Schedule};
 use dlog_format::records::time::Unit;
 use dlog_format::records::{envelope, malformed};

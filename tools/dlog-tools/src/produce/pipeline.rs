@@ -4,24 +4,21 @@
 //! read ahead.
 
 use super::limit::Limit;
-use super::line::Line;
-use super::reader::{BadInput, Plan, Records};
+use super::reader::{BadInput, Plan, Records, Source};
 use crate::consume::sink::Sink;
 use crate::progress::Progress;
-use bytes::Bytes;
 use dlog_client::partitioner::partition_for_key_by_crc32;
-use dlog_client::{Delivered, Delivery, Error, Outcome, Producer, Record};
+use dlog_client::{BatchResult, Deliveries, Error, Outcome, Producer, Record};
 use dlog_format::cli::runtime;
 use dlog_format::exit::Exit;
 use dlog_format::out;
 use dlog_format::records::ranges::Ranges;
 use dlog_format::records::report::Tally;
-use std::future::{Future, poll_fn};
+use std::collections::VecDeque;
+use std::future::Future;
 use std::io::{Read, Write};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -34,23 +31,21 @@ const COUNT_SECONDS: usize = 10;
 
 /// Takes the records: a producer, or a transaction.
 pub trait Outlet {
-    fn send(
+    fn send_some(
         &mut self,
         topic: &str,
-        partition: Option<u32>,
-        record: Record,
-    ) -> impl Future<Output = Result<Delivery, Error>> + Send;
+        records: &mut VecDeque<(Option<u32>, Record)>,
+    ) -> impl Future<Output = Result<Deliveries, Error>> + Send;
     fn flush(&mut self) -> impl Future<Output = ()> + Send;
 }
 
 impl Outlet for Producer {
-    fn send(
+    async fn send_some(
         &mut self,
         topic: &str,
-        partition: Option<u32>,
-        record: Record,
-    ) -> impl Future<Output = Result<Delivery, Error>> + Send {
-        Producer::send(self, topic, partition, record)
+        records: &mut VecDeque<(Option<u32>, Record)>,
+    ) -> Result<Deliveries, Error> {
+        Producer::send_some(self, topic, records).await
     }
 
     fn flush(&mut self) -> impl Future<Output = ()> + Send {
@@ -69,36 +64,27 @@ pub struct Target {
     pub limit: Limit,
 }
 
-/// The bytes of a record that the report counts.
-pub fn payload_bytes(record: &Record) -> u64 {
-    record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>() as u64
-}
-
 impl Target {
+    /// Gives the records the partition that the flags choose.
+    fn assign(&self, records: &mut VecDeque<(Option<u32>, Record)>) {
+        if self.partition.is_none() && self.by_crc32.is_none() {
+            return;
+        }
+        for (partition, record) in records {
+            *partition = self.partition.or(*partition).or_else(|| self.partition_by_crc32(record));
+        }
+    }
+
     fn partition_by_crc32(&self, record: &Record) -> Option<u32> {
         let key = record.key.as_ref().filter(|key| !key.is_empty())?;
         Some(partition_for_key_by_crc32(key, self.by_crc32?))
     }
 }
 
-/// A record that was sent.
-struct InFlight {
-    line: u64,
-    bytes: u64,
-    delivery: Delivery,
-}
-
-/// The result of a record.
-struct Completed {
-    line: u64,
-    bytes: u64,
-    result: Result<Delivered, Error>,
-}
-
 /// An event for the caller.
 enum Event {
-    /// The results of some records.
-    Completed(Vec<Completed>),
+    /// The result of some of these lines.
+    Completed(Arc<[Source]>, BatchResult),
     /// The caller gave up waiting for these lines.
     GivenUp(Vec<u64>),
     /// A record was rejected before it was sent.
@@ -255,20 +241,17 @@ impl Pipeline {
     fn take(
         &self,
         ended: &mut RunResult,
-        mut sink: Option<&mut Sink<std::io::Stdout>>,
+        sink: Option<&mut Sink<std::io::Stdout>>,
         event: Event,
     ) -> bool {
         match event {
-            Event::Completed(settled) => {
-                let mut wrong = false;
-                for one in settled {
-                    ended.last_sent = ended.last_sent.max(one.line);
-                    if let Err((line, error)) = count(&mut ended.tally, sink.as_deref_mut(), one) {
-                        ended.note(line, error);
-                        wrong = true;
-                    }
+            Event::Completed(sources, result) => {
+                let last = result.places.last().map_or(0, |place| sources[*place].line);
+                ended.last_sent = ended.last_sent.max(last);
+                match count(&mut ended.tally, sink, &sources, result) {
+                    Ok(()) => return false,
+                    Err((line, error)) => ended.note(line, error),
                 }
-                return wrong;
             }
             Event::GivenUp(lines) => {
                 ended.last_sent = lines.iter().copied().fold(ended.last_sent, u64::max);
@@ -291,32 +274,37 @@ impl Pipeline {
     }
 }
 
-/// Counts a record, and prints its ack if requested.
+/// Counts the records of a batch, and prints their acks if requested.
 ///
 /// # Errors
-/// The line and its error, or line 0 if standard output can't be written.
+/// The first line and its error, or line 0 if standard output can't be written.
 fn count(
     tally: &mut Tally,
     sink: Option<&mut Sink<std::io::Stdout>>,
-    Completed { line, bytes, result }: Completed,
+    sources: &[Source],
+    BatchResult { partition, places, first_offset, .. }: BatchResult,
 ) -> Result<(), (u64, anyhow::Error)> {
-    let error = match result {
-        Ok(Delivered { partition, offset }) => {
-            tally.acked(partition, offset.0, bytes);
+    let own = || places.iter().map(|place| sources[*place]);
+    let error = match first_offset {
+        Ok(first) => {
+            let offsets = first.0..first.0 + places.len() as u64;
+            tally.acked_all(partition, offsets.clone(), own().map(|source| source.bytes).sum());
             let Some(sink) = sink else { return Ok(()) };
-            let printed =
-                writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle());
+            let printed = offsets.zip(own()).try_for_each(|(offset, Source { line, .. })| {
+                writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle())
+            });
             return out::check(printed).map_err(|error| (0, error));
         }
         Err(error) => error,
     };
+    let line = sources[places[0]].line;
     let text = match error.outcome() {
         Outcome::Unknown => {
-            tally.unknown(line);
+            own().for_each(|source| tally.unknown(source.line));
             format!("line {line} may or may not have been appended")
         }
         Outcome::Rejected => {
-            tally.rejected(line);
+            own().for_each(|source| tally.rejected(source.line));
             format!("line {line} was not appended")
         }
     };
@@ -366,7 +354,7 @@ impl SendTask {
             match chunk {
                 None => break false,
                 Some(Ok(chunk)) => {
-                    let last = chunk.last().map_or(next, |(line, _)| *line);
+                    let last = chunk.sources.last().map_or(next, |source| source.line);
                     let unsent = self.send_chunk(outlet, chunk).await;
                     next = unsent.unwrap_or(last + 1);
                     if unsent.is_some() {
@@ -398,69 +386,62 @@ impl SendTask {
 
     /// Sends a chunk. Returns the first unsent line, if it had to stop early.
     async fn send_chunk(&mut self, outlet: &mut impl Outlet, chunk: Records) -> Option<u64> {
-        let mut waiting = Vec::with_capacity(chunk.len());
-        let mut unsent = None;
-        for (line, Line { partition, record }) in chunk {
-            let bytes = payload_bytes(&record);
-            let to = &mut self.to;
-            let sending = async {
-                to.limit.check(&record).await?;
-                let partition =
-                    to.partition.or(partition).or_else(|| to.partition_by_crc32(&record));
-                outlet.send(&to.topic, partition, record).await
-            };
-            let sent = tokio::select! {
+        let Records { sources, mut records } = chunk;
+        self.to.assign(&mut records);
+        let (fitting, too_large) = self.to.limit.count_fitting(&records).await;
+        records.truncate(fitting);
+        let mut sent = 0;
+        let mut refusal = too_large;
+        while !records.is_empty() {
+            let result = tokio::select! {
                 biased;
-                sent = sending => Some(sent),
-                () = self.stop.cancelled() => None,
+                result = outlet.send_some(&self.to.topic, &mut records) => result,
+                () = self.stop.cancelled() => return Some(sources[sent].line),
             };
-            match sent {
-                Some(Ok(delivery)) => waiting.push(InFlight { line, bytes, delivery }),
-                Some(Err(error)) => {
-                    let error = self.to.limit.explain(error).await;
-                    self.emit(Event::Rejected { line, error });
-                    unsent = Some(line);
-                    break;
+            match result {
+                Ok(deliveries) => {
+                    let own = sources[sent..fitting - records.len()].into();
+                    sent = fitting - records.len();
+                    tokio::spawn(settle(
+                        own,
+                        deliveries,
+                        self.events.clone(),
+                        self.give_up.clone(),
+                    ));
                 }
-                None => {
-                    unsent = Some(line);
+                Err(error) => {
+                    refusal = Some(error);
                     break;
                 }
             }
         }
-        tokio::spawn(settle(waiting, self.events.clone(), self.give_up.clone()));
-        unsent
+        let error = self.to.limit.explain(refusal?).await;
+        let line = sources[sent].line;
+        self.emit(Event::Rejected { line, error });
+        Some(line)
     }
 }
 
-/// Waits for the acks of one chunk, and passes them on as they arrive, in any order of partitions.
+/// Waits for the acks of one call, and passes them on as they arrive, in any order of partitions.
 async fn settle(
-    mut waiting: Vec<InFlight>,
+    sources: Arc<[Source]>,
+    mut deliveries: Deliveries,
     events: mpsc::UnboundedSender<Event>,
     give_up: CancellationToken,
 ) {
-    while !waiting.is_empty() {
-        let settled = tokio::select! {
+    let mut is_settled = vec![false; sources.len()];
+    loop {
+        let result = tokio::select! {
             biased;
-            settled = poll_fn(|context| poll_some(&mut waiting, context)) => Event::Completed(settled),
-            () = give_up.cancelled() => Event::GivenUp(waiting.drain(..).map(|one| one.line).collect()),
+            result = deliveries.next_batch() => result,
+            () = give_up.cancelled() => break,
         };
-        events.send(settled).unwrap_or(());
+        let Some(result) = result else { return };
+        result.places.iter().for_each(|place| is_settled[*place] = true);
+        events.send(Event::Completed(Arc::clone(&sources), result)).unwrap_or(());
     }
-}
-
-/// Removes the settled ones; pending if there are none. Acks arrive for whole batches, so few polls
-/// settle many.
-fn poll_some(waiting: &mut Vec<InFlight>, context: &mut Context<'_>) -> Poll<Vec<Completed>> {
-    let mut settled = Vec::new();
-    waiting.retain_mut(|one| match Pin::new(&mut one.delivery).poll(context) {
-        Poll::Pending => true,
-        Poll::Ready(result) => {
-            settled.push(Completed { line: one.line, bytes: one.bytes, result });
-            false
-        }
-    });
-    if settled.is_empty() { Poll::Pending } else { Poll::Ready(settled) }
+    let waiting = sources.iter().zip(is_settled).filter(|(_, is_settled)| !is_settled);
+    events.send(Event::GivenUp(waiting.map(|(source, _)| source.line).collect())).unwrap_or(());
 }
 
 #[cfg(test)]

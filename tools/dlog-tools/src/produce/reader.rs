@@ -4,13 +4,41 @@
 use super::files::FileStarts;
 use super::input::{Chunk, InputOptions, Lines};
 use super::line::{Line, LineFormat};
+use bytes::Bytes;
+use dlog_client::Record;
 use dlog_format::records::ranges::Ranges;
+use std::collections::VecDeque;
 use std::io::Read;
 use tokio::sync::{mpsc, oneshot};
 
-/// Lines that were read and understood, with their numbers. Few at a time: what one read of the
-/// input gave.
-pub type Records = Vec<(u64, Line)>;
+/// Lines that were read and understood. Few at a time: what one read of the input gave.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// One for each record.
+    pub sources: Vec<Source>,
+    /// Each with the partition that it has to go to.
+    pub records: VecDeque<(Option<u32>, Record)>,
+}
+
+/// What the report needs of a record.
+#[derive(Clone, Copy, Debug)]
+pub struct Source {
+    pub line: u64,
+    /// Of its key and its value.
+    pub bytes: u64,
+}
+
+impl Records {
+    fn with_capacity(count: usize) -> Records {
+        Records { sources: Vec::with_capacity(count), records: VecDeque::with_capacity(count) }
+    }
+
+    fn push(&mut self, line: u64, Line { partition, record }: Line) {
+        let bytes = record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>() as u64;
+        self.sources.push(Source { line, bytes });
+        self.records.push_back((partition, record));
+    }
+}
 
 /// An input error. No later line is sent.
 #[derive(Debug)]
@@ -96,14 +124,14 @@ impl Plan {
                 continue;
             }
             let before = std::mem::replace(&mut held, blank);
-            let mut parsed = Vec::with_capacity(texts.len() + 1);
+            let mut parsed = Records::with_capacity(texts.len() + 1);
             let mut bad = None;
             let numbered = before.into_iter().chain((first_line..).zip(texts));
             for (line, text) in numbered
                 .filter(|(line, text)| self.asked.contains(*line) && !self.format.skips(text))
             {
                 match self.format.parse(text) {
-                    Ok(record) => parsed.push((line, record)),
+                    Ok(record) => parsed.push(line, record),
                     Err(why) => {
                         let sent = if line == 1 {
                             "nothing was sent"
@@ -116,7 +144,7 @@ impl Plan {
                     }
                 }
             }
-            if !parsed.is_empty() {
+            if !parsed.records.is_empty() {
                 chunks.blocking_send(Ok(parsed)).map_err(|_| None)?;
             }
             if bad.is_some() {
@@ -131,8 +159,7 @@ impl Plan {
 mod tests {
     use super::*;
     use crate::produce::line::KeySource;
-    use crate::produce::pick::Pointer;
-    use bytes::Bytes;
+    use dlog_format::records::pick::Pointer;
 
     /// Lines that were handed over, the line of the error with its text, and the end.
     fn read(
@@ -149,7 +176,7 @@ mod tests {
         let (mut good, mut bad) = (Vec::new(), None);
         while let Some(chunk) = parsed.blocking_recv() {
             match chunk {
-                Ok(chunk) => good.extend(chunk.into_iter().map(|(line, _)| line)),
+                Ok(chunk) => good.extend(chunk.sources.iter().map(|source| source.line)),
                 Err(error) => bad = Some((error.line, error.error.to_string())),
             }
         }

@@ -1,7 +1,7 @@
 //! Parses a record's timestamp from a line of JSON: RFC 3339, or a number in some unit since 1970.
 
-use super::pick::{Pointer, unquote};
 use dlog_format::records::envelope::UNIT_FLAG;
+use dlog_format::records::pick::{Pointer, unquote};
 use dlog_format::records::time::Unit;
 use dlog_format::units;
 
@@ -40,7 +40,7 @@ impl Stamp {
         if let Some(unit) = self.unit {
             return unit.ms(number).ok_or_else(bad);
         }
-        let not_ms = format!(
+        let not_ms = format_args!(
             "{pointer} is {number}, which is not a time in milliseconds between 1990 and 2100"
         );
         match Unit::guess(number) {

@@ -3,7 +3,7 @@
 use super::pipeline::{Outlet, RunResult};
 use anyhow::Context;
 use dlog_client::encryption::Encryption;
-use dlog_client::{Client, Delivery, Error, Outcome, ProducerOptions, Record};
+use dlog_client::{Client, Deliveries, Error, Outcome, ProducerOptions, Record};
 use dlog_client::{Transaction, TransactionOptions, TransactionalProducer};
 use dlog_core::text::{self, escape};
 use dlog_format::cli::args::transactional_id;
@@ -12,6 +12,7 @@ use dlog_format::exit::Exit;
 use dlog_format::records::ranges::Ranges;
 use dlog_format::{out, units};
 use serde_json::{Value, json};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// No node allows a longer timeout.
@@ -67,13 +68,12 @@ impl TransactionArgs {
 }
 
 impl Outlet for Transaction<'_> {
-    async fn send(
+    async fn send_some(
         &mut self,
         topic: &str,
-        partition: Option<u32>,
-        record: Record,
-    ) -> Result<Delivery, Error> {
-        Transaction::send(self, topic, partition, record).await.map(Delivery::from)
+        records: &mut VecDeque<(Option<u32>, Record)>,
+    ) -> Result<Deliveries, Error> {
+        Transaction::send_some(self, topic, records).await
     }
 
     async fn flush(&mut self) {

@@ -78,7 +78,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
             page.retain(|job| key(job) == Some(wanted.as_bytes()));
         }
         if args.output.is_json() {
-            page.iter().try_for_each(|job| out::json(&ListedJobJson::without_record(job)))?;
+            page.iter().try_for_each(|job| out::json_row(&ListedJobJson::without_record(job)))?;
+            out::flush()?;
         } else {
             page.into_iter().for_each(|job| add_row(&mut rows, job));
         }

@@ -2,8 +2,8 @@
 //! line in one pass and keeps nothing else. Building a tree would cost more than all other work on
 //! a line, and even a map of raw values makes this step about 40% slower.
 
+use super::malformed;
 use dlog_core::filter;
-use dlog_format::records::malformed;
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -39,20 +39,14 @@ impl fmt::Display for Pointer {
 ///
 /// # Errors
 /// If the line isn't one JSON document, and where.
-pub fn pick<'l, const N: usize>(
+pub fn pick<'l>(
     line: &'l [u8],
-    pointers: [Option<&Pointer>; N],
-) -> Result<[Option<&'l str>; N], String> {
-    let mut found = [None; N];
-    let wanted: Vec<Wanted<'_>> = pointers
-        .iter()
-        .enumerate()
-        .filter_map(|(slot, pointer)| {
-            pointer.map(|pointer| Wanted { tokens: &pointer.tokens, slot })
-        })
-        .collect();
+    pointers: [Option<&Pointer>; 2],
+) -> Result<[Option<&'l str>; 2], String> {
+    let mut found = [None; 2];
+    let wanted = pointers.map(|pointer| pointer.map(|pointer| &pointer.tokens[..]));
     let mut deserializer = serde_json::Deserializer::from_slice(line);
-    let result = Node { wanted: &wanted, found: &mut found }.deserialize(&mut deserializer);
+    let result = Node { wanted, found: &mut found }.deserialize(&mut deserializer);
     result.and_then(|()| deserializer.end()).map_err(|error| malformed::explain(&error, line))?;
     Ok(found)
 }
@@ -67,36 +61,33 @@ pub fn unquote(json: &str) -> Result<Cow<'_, str>, String> {
         .map_err(|error| malformed::explain(&error, json.as_bytes()))
 }
 
-/// The rest of a pointer's path, and the slot for the value at its end.
-#[derive(Clone, Copy)]
-struct Wanted<'a> {
-    tokens: &'a [String],
-    slot: usize,
-}
+/// The rest of each pointer's path, if it leads through a value.
+type Wanted<'a> = [Option<&'a [String]>; 2];
 
 /// A value in the document that is on the path of some pointer.
 struct Node<'w, 'f, 'de> {
-    wanted: &'w [Wanted<'w>],
-    found: &'f mut [Option<&'de str>],
+    wanted: Wanted<'w>,
+    found: &'f mut [Option<&'de str>; 2],
 }
 
 impl<'de> DeserializeSeed<'de> for Node<'_, '_, 'de> {
     type Value = ();
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        if self.wanted.iter().all(|wanted| !wanted.tokens.is_empty()) {
+    fn deserialize<D: Deserializer<'de>>(mut self, deserializer: D) -> Result<(), D::Error> {
+        if self.wanted.iter().flatten().all(|path| !path.is_empty()) {
             return deserializer.deserialize_any(self);
         }
-        let (ends, below): (Vec<Wanted<'_>>, Vec<Wanted<'_>>) =
-            self.wanted.iter().partition(|wanted| wanted.tokens.is_empty());
         let json = <&RawValue>::deserialize(deserializer)?.get();
-        ends.iter().for_each(|wanted| self.found[wanted.slot] = Some(json));
-        if below.is_empty() {
+        for (path, found) in self.wanted.iter_mut().zip(self.found.iter_mut()) {
+            if path.take_if(|path| path.is_empty()).is_some() {
+                *found = Some(json);
+            }
+        }
+        if self.wanted == [None; 2] {
             return Ok(());
         }
-        // Other pointers continue below this value.
-        let below = Node { wanted: &below, found: self.found };
-        below.deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(D::Error::custom)
+        // The other pointer continues below this value.
+        self.deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(D::Error::custom)
     }
 }
 
@@ -109,15 +100,17 @@ fn array_index(token: &str) -> Option<usize> {
     }
 }
 
-impl<'w> Node<'w, '_, '_> {
-    /// The pointers that continue through the child with this name.
-    fn through(&self, name: impl Fn(&str) -> bool) -> Vec<Wanted<'w>> {
-        let leads = self.wanted.iter().filter(|wanted| name(&wanted.tokens[0]));
-        leads.map(|wanted| Wanted { tokens: &wanted.tokens[1..], slot: wanted.slot }).collect()
-    }
-
-    fn leads(&self, name: impl Fn(&str) -> bool) -> bool {
-        self.wanted.iter().any(|wanted| name(&wanted.tokens[0]))
+impl<'w, 'de> Node<'w, '_, 'de> {
+    /// The child with this name, if a pointer leads to it or through it.
+    fn child(&mut self, is_named: impl Fn(&str) -> bool) -> Option<Node<'w, '_, 'de>> {
+        let wanted = self.wanted.map(|path| {
+            let (name, rest) = path?.split_first()?;
+            is_named(name).then_some(rest)
+        });
+        let own = wanted.iter().zip(self.found.iter_mut()).filter(|(path, _)| path.is_some());
+        // If a name occurs twice, the last one counts, as with every common parser.
+        own.for_each(|(_, found)| *found = None);
+        wanted.iter().any(Option::is_some).then_some(Node { wanted, found: self.found })
     }
 }
 
@@ -128,27 +121,21 @@ impl<'de> Visitor<'de> for Node<'_, '_, 'de> {
         f.write_str("JSON")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
         while let Some(Text(name)) = map.next_key()? {
-            if !self.leads(|token| token == name) {
-                map.next_value::<IgnoredAny>()?;
-                continue;
+            match self.child(|token| token == name) {
+                Some(child) => map.next_value_seed(child)?,
+                None => _ = map.next_value::<IgnoredAny>()?,
             }
-            let below = self.through(|token| token == name);
-            // If a name occurs twice, the last one counts, as with every common parser.
-            below.iter().for_each(|wanted| self.found[wanted.slot] = None);
-            map.next_value_seed(Node { wanted: &below, found: &mut *self.found })?;
         }
         Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<(), A::Error> {
         for index in 0usize.. {
-            let below = self.through(|token| array_index(token) == Some(index));
-            let more = if below.is_empty() {
-                items.next_element::<IgnoredAny>()?.is_some()
-            } else {
-                items.next_element_seed(Node { wanted: &below, found: &mut *self.found })?.is_some()
+            let more = match self.child(|token| array_index(token) == Some(index)) {
+                Some(child) => items.next_element_seed(child)?.is_some(),
+                None => items.next_element::<IgnoredAny>()?.is_some(),
             };
             if !more {
                 break;
@@ -215,7 +202,7 @@ mod tests {
 
     fn one<'l>(pointer: &str, line: &'l str) -> Result<Option<&'l str>, String> {
         let pointer = Pointer::new(pointer).expect("a pointer");
-        pick(line.as_bytes(), [Some(&pointer)]).map(|[value]| value)
+        pick(line.as_bytes(), [Some(&pointer), None]).map(|[value, _]| value)
     }
 
     #[test]
@@ -235,8 +222,8 @@ mod tests {
             assert_eq!(one(absent, line), Ok(None), "{absent}");
         }
         let (a, b) = (Pointer::new("/o").expect("good"), Pointer::new("/o/i/0").expect("good"));
-        let both = pick(line.as_bytes(), [Some(&a), None, Some(&b)]).expect("JSON");
-        assert_eq!(both, [Some(r#"{"i":[1,{"d": 2.50 }]}"#), None, Some("1")]);
+        let both = pick(line.as_bytes(), [Some(&a), Some(&b)]).expect("JSON");
+        assert_eq!(both, [Some(r#"{"i":[1,{"d": 2.50 }]}"#), Some("1")]);
         assert_eq!(unquote(r#""a\u0041\n""#).as_deref(), Ok("aA\n"));
         assert!(unquote(r#""\ud800""#).is_err() && unquote("7").is_err());
     }
