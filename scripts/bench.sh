@@ -5,6 +5,8 @@
 #
 #   cluster        three nodes beside Kafka and the raw disk; --help lists its parts
 #   counts         instructions, allocations, copies and system calls for each batch (needs valgrind)
+#   growth         each command, route, call and request at ten times the size; ARG chooses axes (needs Maven and GNU time)
+#   commands       dlog produce, kv list and kv watch beside kcat (needs DLOG_FLIGHTS)
 #   compaction     a pass over 2 GB, beside Kafka's cleaner
 #   transactions   Java and librdkafka, beside three Kafka brokers
 #   groups         rebalances beside Kafka (needs Java and Maven)

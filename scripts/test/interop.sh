@@ -6,7 +6,7 @@
 #   scripts/test/interop.sh --console [ARG…] the console in a browser and openapi.json instead; -k WORD chooses tests
 #   scripts/test/interop.sh --sql [PATTERN [-k WORD]]   the tests of SQL instead
 #   scripts/test/interop.sh --judge [-k WORD]   compares SQL with a real PostgreSQL instead; needs that, Java, Maven and npm
-#   scripts/test/interop.sh --measure WHAT [ARG…]   measures compaction, counts, groups, mirror, queues, queue_clients, schemas, tables or transactions instead of testing
+#   scripts/test/interop.sh --measure WHAT [ARG…]   runs tests/interop/bench/measure_WHAT.py instead of testing
 #   scripts/test/interop.sh --make-golden    writes tests/interop/golden anew
 #   scripts/test/interop.sh --record         writes tests/data/client-batches.zst anew; needs Java, Maven and Go
 #   scripts/test/interop.sh --fetch          only installs the packages of the three suites that CI runs

@@ -1,0 +1,1 @@
+"""The parts of `measure_growth.py`. An axis fills a cluster with some number of one thing, and then uses it."""
