@@ -68,6 +68,7 @@ use placement::PlacementError;
 use requests::Requests;
 use sessions::Sessions;
 use state::{ClusterValue, Key, LevelValue};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use topics::Topics;
 use topics::intents::Arranger;
@@ -541,6 +542,15 @@ impl Catalogue {
     /// and until the intent is confirmed, also those of the last confirmed set.
     pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &PartitionInfo)> {
         self.topics.replicas_on(node)
+    }
+
+    /// The partitions that another catalogue has otherwise, or with other settings, or that only
+    /// one of the two has.
+    pub(crate) fn partitions_changed_since(
+        &self,
+        before: &Catalogue,
+    ) -> BTreeSet<(TopicId, PartitionIndex)> {
+        self.topics.changed_since(&before.topics)
     }
 
     /// The number of [`Catalogue::replicas_on`].

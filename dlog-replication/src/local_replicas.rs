@@ -1,7 +1,7 @@
 //! [`LocalReplicas`]: the replicas on one node, from which the node's actions are computed.
 
 use crate::catalogue::Catalogue;
-use crate::reconcile::{LocalAction, LocalReplica, plan};
+use crate::reconcile::{LocalAction, LocalReplica, plan, plan_part};
 use dlog_core::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +13,10 @@ pub struct LocalReplicas {
     node: NodeId,
     standing: BTreeMap<ReplicaId, LocalReplica>,
     tombstones: BTreeSet<ReplicaId>,
+    /// The catalogue of the last actions.
+    followed: Catalogue,
+    /// The replicas that no partition of `followed` has. Any change may decide about them.
+    unlisted: BTreeSet<ReplicaId>,
 }
 
 impl LocalReplicas {
@@ -22,8 +26,15 @@ impl LocalReplicas {
         standing: impl IntoIterator<Item = LocalReplica>,
         tombstones: impl IntoIterator<Item = ReplicaId>,
     ) -> LocalReplicas {
-        let standing = standing.into_iter().map(|local| (local.replica, local)).collect();
-        LocalReplicas { node, standing, tombstones: tombstones.into_iter().collect() }
+        let mut all = LocalReplicas {
+            node,
+            standing: BTreeMap::new(),
+            tombstones: tombstones.into_iter().collect(),
+            followed: Catalogue::new(),
+            unlisted: BTreeSet::new(),
+        };
+        standing.into_iter().for_each(|local| all.add(local));
+        all
     }
 
     /// A replica on this node, if it is here.
@@ -33,19 +44,44 @@ impl LocalReplicas {
 
     /// Adds a replica that the catalogue doesn't name: group 0's own, at the node's first start.
     pub fn add(&mut self, local: LocalReplica) {
+        self.unlisted.insert(local.replica);
         self.standing.insert(local.replica, local);
     }
 
     /// Returns the actions by which the node gets the replicas that this catalogue intends. The
     /// caller must carry out all of them in this order, since they already count as done here.
     pub fn follow(&mut self, catalogue: &Catalogue) -> Vec<LocalAction> {
-        let standing: Vec<LocalReplica> = self.standing.values().cloned().collect();
-        let actions = plan(catalogue, self.node, &standing, &self.tombstones);
+        // Only the partitions that have changed can need an action.
+        let mut affected = std::mem::take(&mut self.unlisted);
+        let mut needed = BTreeMap::new();
+        let is_here = |replica: &ReplicaId| replica.node() == self.node;
+        for (topic, index) in catalogue.partitions_changed_since(&self.followed) {
+            let [before, now] = [&self.followed, catalogue].map(|it| it.partition(topic, index));
+            let holders = before.into_iter().chain(now).flat_map(|it| &it.holders);
+            affected.extend(holders.copied().filter(is_here));
+            if let Some(now) = catalogue.partition(topic, index) {
+                needed.extend(now.needed().into_iter().filter(is_here).map(|it| (it, now)));
+            }
+        }
+        let local = Vec::from_iter(affected.iter().filter_map(|it| self.get(*it)).cloned());
+        let actions = plan_part(catalogue, needed, &local, &self.tombstones);
+        debug_assert_eq!(actions, self.plan_all(catalogue));
         for action in &actions {
             self.note(action);
         }
+        affected.retain(|replica| {
+            let partition = |local: &LocalReplica| catalogue.partition_of_log(local.log);
+            let is_listed = |local| partition(local).is_some_and(|it| it.holders.contains(replica));
+            self.get(*replica).is_some_and(|local| !is_listed(local))
+        });
+        (self.unlisted, self.followed) = (affected, catalogue.clone());
         self.assert_invariants();
         actions
+    }
+
+    fn plan_all(&self, catalogue: &Catalogue) -> Vec<LocalAction> {
+        let standing = Vec::from_iter(self.standing.values().cloned());
+        plan(catalogue, self.node, &standing, &self.tombstones)
     }
 
     fn note(&mut self, action: &LocalAction) {

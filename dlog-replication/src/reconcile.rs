@@ -110,6 +110,16 @@ pub fn plan(
     local: &[LocalReplica],
     tombstones: &BTreeSet<ReplicaId>,
 ) -> Vec<LocalAction> {
+    plan_part(catalogue, catalogue.replicas_on(node), local, tombstones)
+}
+
+/// The actions for some of a node's replicas. `local` must have those of `needed` that are there.
+pub(crate) fn plan_part<'a>(
+    catalogue: &Catalogue,
+    needed: impl IntoIterator<Item = (ReplicaId, &'a PartitionInfo)>,
+    local: &[LocalReplica],
+    tombstones: &BTreeSet<ReplicaId>,
+) -> Vec<LocalAction> {
     let standing: BTreeMap<ReplicaId, &LocalReplica> =
         local.iter().map(|local| (local.replica, local)).collect();
     let ended = catalogue.applied();
@@ -117,7 +127,7 @@ pub fn plan(
     let mut actions: Vec<LocalAction> = gone
         .map(|local| LocalAction::Delete { replica: local.replica, log: local.log, ended })
         .collect();
-    for (replica, partition) in catalogue.replicas_on(node) {
+    for (replica, partition) in needed {
         let Some(topic) = catalogue.topic(partition.topic) else { continue };
         match standing.get(&replica) {
             Some(local) if local.settings.as_ref() == Some(&topic.settings) => {}

@@ -63,6 +63,28 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         self.iter().map(|(_, value)| value)
     }
 
+    /// The keys whose entries differ between the two maps. A shared entry takes one comparison of
+    /// addresses.
+    pub(crate) fn differing<'a>(&'a self, other: &'a Self) -> Vec<&'a K>
+    where
+        V: PartialEq,
+    {
+        let mut keys = Vec::new();
+        let mut others = other.0.into_iter().peekable();
+        for (key, value) in &self.0 {
+            if others.next_if(|(_, theirs)| core::ptr::eq(value, *theirs)).is_some() {
+                continue;
+            }
+            while let Some((missing, _)) = others.next_if(|(theirs, _)| *theirs < key) {
+                keys.push(missing);
+            }
+            let same_key = others.next_if(|(theirs, _)| *theirs == key);
+            keys.extend(same_key.is_none_or(|(_, theirs)| theirs != value).then_some(key));
+        }
+        keys.extend(others.map(|(key, _)| key));
+        keys
+    }
+
     pub(crate) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -173,6 +195,10 @@ mod tests {
                     }
                     _ => assert_eq!(map.insert(key, kind), model.insert(key, kind)),
                 }
+            }
+            for (copy, earlier, _) in copies.iter().step_by(16) {
+                let differing = (0..300).filter(|key| model.get(key) != earlier.get(key));
+                assert!(map.differing(copy).into_iter().copied().eq(differing));
             }
             for (map, model, key) in copies.into_iter().step_by(16).chain([(map, model, 9)]) {
                 assert!(map.iter().eq(&model) && map.iter().len() == model.len());

@@ -267,6 +267,16 @@ impl Topics {
         places.filter_map(|(&replica, place)| Some((replica, self.partitions.get(place)?)))
     }
 
+    pub(crate) fn changed_since(&self, before: &Topics) -> BTreeSet<(TopicId, PartitionIndex)> {
+        let mut changed = BTreeSet::new();
+        changed.extend(self.partitions.differing(&before.partitions));
+        for &topic in self.topics.differing(&before.topics) {
+            let all = (topic, PartitionIndex(0))..=(topic, PartitionIndex(u32::MAX));
+            changed.extend(self.partitions.range(all).map(|(place, _)| *place));
+        }
+        changed
+    }
+
     pub(crate) fn replica_count(&self, node: NodeId) -> u64 {
         self.by_node.get(&node).map_or(0, SharedMap::len) as u64
     }

@@ -56,7 +56,10 @@ fn round_trips(context: &NodeContext, mut known: BTreeMap<NodeId, u32>) -> BTree
 }
 
 fn topology(catalogue: &Catalogue, own: NodeId, round_trips: BTreeMap<NodeId, u32>) -> Topology {
-    let own_places = catalogue.replicas_on(own).filter_map(|(_, partition)| {
+    let with_racks = catalogue.topics().filter(|topic| topic.settings.leader_racks().is_some());
+    let partitions = with_racks.flat_map(|topic| catalogue.partitions_of(topic.topic));
+    let here = partitions.filter(|it| it.needed().into_iter().any(|it| it.node() == own));
+    let own_places = here.filter_map(|partition| {
         let racks = LeaderRacks::own(catalogue, partition)?;
         let places =
             partition.holders.iter().map(|replica| (replica.node(), racks.place(replica.node())));
