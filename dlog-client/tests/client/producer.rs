@@ -8,6 +8,7 @@ use dlog_client::{
 };
 use dlog_core::{BatchHeader, ErrorDetail, Stage};
 use dlog_protocol::ProduceInput;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 fn record(value: impl ToString) -> Record {
@@ -163,6 +164,38 @@ async fn a_call_may_be_larger_than_the_room() {
     let deliveries = sending.await.expect("there is room");
     assert_eq!(producer.bytes_in_flight(), 16 * 1024);
     assert_in_order(&fake, &deliveries.await, values);
+    assert_eq!(producer.bytes_in_flight(), 0);
+}
+
+#[tokio::test]
+async fn a_call_that_takes_some_ends_before_a_refused_record_and_has_a_result_for_each_batch() {
+    let fake = Fake::start(1, 2).await;
+    let options = ProducerOptions { in_flight_bytes: 64 * 1024, batch_bytes: 2048, ..options() };
+    let (_client, producer) = producer(&fake, options).await;
+    let to = |partition, number: u64| (Some(partition), record(format!("{number:0200}")));
+    let mut records = VecDeque::from_iter((0..200).map(|number| to(number as u32 % 2, number)));
+    records.extend([to(2, 200), to(0, 201)]);
+    let mut results = 0;
+    let error = loop {
+        let first = 202 - records.len();
+        let mut deliveries = match producer.send_some(TOPIC, &mut records).await {
+            Ok(deliveries) => deliveries,
+            Err(error) => break error,
+        };
+        let mut places = Vec::new();
+        while let Some(batch) = deliveries.next_batch().await {
+            let first_offset = batch.first_offset.expect("acked").0 as usize;
+            for (offset, place) in (first_offset..).zip(&batch.places) {
+                assert_eq!(first + place, 2 * offset + batch.partition as usize);
+            }
+            places.extend(batch.places);
+            results += 1;
+        }
+        places.sort_unstable();
+        assert!(places.len() < 30 && places.into_iter().eq(0..202 - first - records.len()));
+    };
+    assert_eq!((error.code(), records.len()), (ErrorCode::UnknownPartition, 2));
+    assert!(results < 50 && results == fake.state().produced.len(), "{results}");
     assert_eq!(producer.bytes_in_flight(), 0);
 }
 
