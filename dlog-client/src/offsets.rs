@@ -207,8 +207,9 @@ impl Client {
             services::log_client(connection.channel).list_offsets(request).await
         };
         let answers = self.call(&node.address, *within, call).await?.partitions;
+        let asked = BTreeSet::from_iter(partitions.iter().map(|partition| partition.0));
         let complete = answers.len() == partitions.len()
-            && answers.iter().all(|answer| partitions.contains(&PartitionIndex(answer.partition)));
+            && answers.iter().all(|answer| asked.contains(&answer.partition));
         if !complete {
             let message =
                 format!("node {} answered for other partitions than were asked for", node.name);

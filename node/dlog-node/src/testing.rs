@@ -375,7 +375,8 @@ impl PlayedNode {
     /// The replica leaves the node.
     pub fn remove_replica(&self) {
         let mut shard = self.shard.lock().expect("no holder panics");
-        self.context.replicas.remove(shard.log.reader().identity().replica);
+        let identity = shard.log.reader().identity();
+        self.context.replicas.remove(identity.log, identity.replica);
         shard.progress = None;
     }
 

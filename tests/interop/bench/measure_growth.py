@@ -1,12 +1,11 @@
 """Times each command, HTTP route, gRPC call and Kafka request at a usual size and at ten times that.
 
-A figure is the CPU time of the nodes, or of the command, as the median of some rounds. An operation on one item should
+A figure is the CPU time of the nodes, or of the command, as the least of some rounds. An operation on one item should
 take at most twice as long beside ten times as many, and one on all at most twelve times.
 """
 
 import argparse
 import re
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -58,15 +57,17 @@ def measure(axis, size, rounds):
     return world
 
 
-def median(costs):
-    return Cost(*map(statistics.median, zip(*costs, strict=True)))
+def least(costs):
+    """The nodes' periodic work falls into some rounds, and only ever adds time."""
+    nodes_ms, command_ms, mib = zip(*costs, strict=True)
+    return Cost(min(nodes_ms), min(command_ms), max(mib))
 
 
 def compare(small, large):
     """A row for each operation: its ratio, its goal, and its text."""
     for key in filter(small.costs.__contains__, large.costs):
         interface, name, note, goal = key
-        few, many = median(small.costs[key]), median(large.costs[key])
+        few, many = least(small.costs[key]), least(large.costs[key])
         ratio = max(max(b, NOISE_MS) / max(a, NOISE_MS) for a, b in zip(few[:2], many[:2], strict=True))
         figures = [f"{a:.1f}; {b:.1f}" if b else "" for a, b in zip(few, many, strict=True)]
         yield ratio, goal, f"{interface} | `{name}` {note} | {' | '.join(figures)} | {ratio:.1f} | {goal}"

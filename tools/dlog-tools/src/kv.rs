@@ -266,13 +266,9 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
         (args.prefix.unwrap_or_default(), args.after.unwrap_or_default());
     (options.limit, options.values) = (args.count, args.values);
     let mut listing = table.open().await?.with_read(args.read.level()).list(options);
-    let mut line = String::new();
+    let mut printer = show::EntryPrinter::new(table.output.is_json(), args.values);
     while let Some(entry) = listing.next().await.context("can't list the keys")? {
-        if table.output.is_json() {
-            out::json_row(&EntryJson::new(entry, args.values))?;
-        } else {
-            out::row(show::row(&entry, args.values, &mut line))?;
-        }
+        printer.print(entry)?;
     }
     out::flush()?;
     if let count @ 1.. = listing.misplaced() {
@@ -294,7 +290,7 @@ async fn watch(args: WatchArgs) -> anyhow::Result<Exit> {
     while left > 0 {
         let event = watch.next().await.context("the watch has ended")?;
         left -= u64::from(matches!(event, Event::Put(_) | Event::Delete(_)));
-        out::json_row(&show::event_json(event, watch.cursor().as_ref()))?;
+        show::print_event(event, watch.cursor().as_ref())?;
     }
     Ok(Exit::Done)
 }

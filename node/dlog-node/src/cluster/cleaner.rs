@@ -129,10 +129,12 @@ impl Cleaners {
         }
     }
 
-    /// Queues all logs, first those whose pass has waited the longest.
+    /// Queues the logs that need a cleaner, first those whose pass has waited the longest.
     fn queue_all(&mut self) {
-        let mut logs: Vec<LogId> =
-            self.context.replicas.all().iter().map(|handle| handle.log).collect();
+        let mut handles = self.context.replicas.all();
+        // Most logs need no cleaner, and each turn costs a system call.
+        handles.retain(|handle| self.passes.contains_key(&handle.log) || self.renew(handle));
+        let mut logs = Vec::from_iter(handles.iter().map(|handle| handle.log));
         self.logs.retain(|log, _| logs.binary_search(log).is_ok());
         let waits_since = |log: &LogId| self.logs.get(log).and_then(Led::waits_since);
         logs.sort_by_key(|log| (waits_since(log).is_none(), waits_since(log)));

@@ -5,7 +5,6 @@ use crate::base::clock::wall_clock;
 use crate::cluster::report::gather;
 use crate::state::context::NodeContext;
 use dlog_core::TimestampMs;
-use dlog_protocol::v1::NodeReportRequest;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ const COMPARE_AGAIN: Duration = Duration::from_secs(1);
 
 /// Compares this node's wall clock with the others' until the node stops.
 pub async fn compare(context: Arc<NodeContext>) {
-    let request = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
+    let request = super::report::of_node();
     while !context.is_stopping() {
         let asked = wall_clock();
         let reports = gather(&context, &request).await;

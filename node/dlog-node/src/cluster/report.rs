@@ -93,6 +93,12 @@ pub fn of_logs(logs: Vec<u64>) -> NodeReportRequest {
     NodeReportRequest { logs, replicas_only: true, ..NodeReportRequest::default() }
 }
 
+/// Asks for what a node says of itself, such as its level and its clock, and for its replica of the
+/// metadata group.
+pub fn of_node() -> NodeReportRequest {
+    of_logs(vec![LogId::GROUP_ZERO.0])
+}
+
 /// The part of a report that takes a look at every replica.
 fn totals(context: &NodeContext) -> NodeReportResponse {
     let mut report = NodeReportResponse {

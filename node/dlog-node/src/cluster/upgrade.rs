@@ -7,7 +7,7 @@ use crate::peer::hello::HelloCheck;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{NodeId, text};
-use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
+use dlog_protocol::v1::NodeReportResponse;
 use dlog_replication::{Catalogue, LEVEL_BEFORE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub async fn keep_level(context: Arc<NodeContext>, hello: Arc<HelloCheck>) {
 
 /// Asks all nodes for their feature levels.
 pub async fn levels(context: &Arc<NodeContext>) -> Levels {
-    levels_of(&report::gather(context, &question()).await)
+    levels_of(&report::gather(context, &report::of_node()).await)
 }
 
 /// The feature level of a new cluster: the lowest among its founders. A founder that doesn't answer
@@ -52,8 +52,9 @@ pub async fn founding_level(
     let founders: Vec<NodeId> = founders.collect();
     let asked = Instant::now();
     loop {
-        let levels =
-            levels_of(&report::gather_of(context, founders.iter().copied(), &question()).await);
+        let levels = levels_of(
+            &report::gather_of(context, founders.iter().copied(), &report::of_node()).await,
+        );
         if let Some(all) = levels.into_values().collect::<Option<Vec<u32>>>() {
             return all.into_iter().min().unwrap_or(LEVEL_BEFORE);
         }
@@ -63,10 +64,6 @@ pub async fn founding_level(
         }
         tokio::time::sleep(ASK_AGAIN).await;
     }
-}
-
-fn question() -> NodeReportRequest {
-    NodeReportRequest { totals_only: true, ..NodeReportRequest::default() }
 }
 
 fn levels_of(reports: &BTreeMap<NodeId, Option<NodeReportResponse>>) -> Levels {

@@ -242,12 +242,12 @@ impl Replicas {
     }
 
     /// Removes a deleted replica, unless its log already has another one here.
-    pub fn remove(&self, replica: ReplicaId) {
+    pub fn remove(&self, log: LogId, replica: ReplicaId) {
         self.unread.lock().expect("no holder panics").remove(&replica);
-        self.by_log
-            .write()
-            .expect("no holder panics")
-            .retain(|_, handle| handle.replica != replica);
+        let mut by_log = self.by_log.write().expect("no holder panics");
+        if by_log.get(&log).is_some_and(|handle| handle.replica == replica) {
+            by_log.remove(&log);
+        }
     }
 
     /// A reader of a log.

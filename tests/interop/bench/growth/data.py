@@ -42,11 +42,14 @@ def records(w):
     for verb in ["check", "run --once", "status", "verify", "promote --yes"]:
         w.all.command(f"mirror {verb} --source {{source}} -s {{mirror}} --topic t")
     w.one.grpc("Copies.DescribeCopies")
+    w.one.grpc("Copies.NoteCopies")
+    w.all.grpc("Replicas.Salvage", topic=named("t"))
     w.restart()
     w.stop_first()
     w.all.command("verify --data-dir n1")
     segment = max((w.folder / "n1").rglob("*.segment"), key=lambda path: path.stat().st_size)
-    w.values |= {"segment": segment, "log": segment.parent, "journal": next((w.folder / "n1").glob("*/journal"))}
+    journal = min(path for path in (w.folder / "n1").glob("*/journal/*") if path.stem.isdigit())
+    w.values |= {"segment": segment, "log": segment.parent, "journal": journal}
     for kind in ["segment", "log", "journal"]:
         w.all.command(f"inspect {kind} {{{kind}}}")
     w.all.command("recover --data-dir n1 --dry-run", codes=[0, 1, 11])
@@ -91,6 +94,7 @@ def tiered(w):
     yield one_round
     w.values["store"] = w.store
     w.all.command("tier recover {store} recovered")
+    w.one.command("tier reset --dry-run", codes=[0, 1, 11])
     w.restart()
 
 
@@ -165,4 +169,5 @@ def schemas(w):
         w.all.http("GET /schemas")
 
     yield one_round
+    w.all.command("schema adopt")
     w.restart()

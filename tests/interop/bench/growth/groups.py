@@ -219,6 +219,8 @@ def jobs(w):
         one.grpc("UnfinishedJobs.Hurry", queue="q", jobs=job(4))
         one.grpc("UnfinishedJobs.ListSoonest", queue="q", count=50)
         one.grpc("DeadJobs.Describe", queue="q")
+        one.grpc("DeadJobs.ChangeLetters", queue="q", change="LETTER_CHANGE_DISCARD")
+        one.grpc("UnfinishedJobs.Restore", queue="q")
         lists = ["UnfinishedJobs.ListFailures", "UnfinishedJobs.Save", "DeadJobs.ListLetters", "DelayedJobs.ListReady"]
         for method in lists:
             w.all.grpc(method, queue="q")

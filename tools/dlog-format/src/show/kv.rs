@@ -1,5 +1,6 @@
 //! The entries, writes and events of a table as JSON.
 
+use crate::out;
 use crate::records::envelope::{Field, HeaderJson};
 use bytes::Bytes;
 use dlog_client::Offset;
@@ -101,16 +102,41 @@ pub fn event_json(event: Event, cursor: Option<&Cursor>) -> EventJson {
     EventJson::Other { op, entry, cursor: cursor.map(Cursor::to_string) }
 }
 
-/// Makes `line` the entry's line in a list.
-pub fn row<'a>(entry: &Entry, with_value: bool, line: &'a mut String) -> &'a str {
-    line.clear();
-    push_cell(line, &entry.key);
-    if with_value {
-        line.push('\t');
-        push_cell(line, &entry.value);
+/// Prints an event as a [row](out::row).
+///
+/// # Errors
+/// See [`out::check`].
+pub fn print_event(event: Event, cursor: Option<&Cursor>) -> anyhow::Result<()> {
+    out::json_row(&event_json(event, cursor))
+}
+
+/// Prints the entries of a list as [rows](out::row).
+pub struct EntryPrinter {
+    is_json: bool,
+    with_value: bool,
+    line: String,
+}
+
+impl EntryPrinter {
+    pub fn new(is_json: bool, with_value: bool) -> EntryPrinter {
+        EntryPrinter { is_json, with_value, line: String::new() }
     }
-    line.push('\n');
-    line
+
+    /// # Errors
+    /// See [`out::check`].
+    pub fn print(&mut self, entry: Entry) -> anyhow::Result<()> {
+        if self.is_json {
+            return out::json_row(&EntryJson::new(entry, self.with_value));
+        }
+        self.line.clear();
+        push_cell(&mut self.line, &entry.key);
+        if self.with_value {
+            self.line.push('\t');
+            push_cell(&mut self.line, &entry.value);
+        }
+        self.line.push('\n');
+        out::row(&self.line)
+    }
 }
 
 /// Bytes as text for one cell of a line. Different bytes give different text.

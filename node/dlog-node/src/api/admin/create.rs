@@ -154,7 +154,7 @@ pub(super) async fn place(
     if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
         return None;
     }
-    let answers = report::gather(context, &report::of_logs(vec![LogId::GROUP_ZERO.0])).await;
+    let answers = report::gather(context, &report::of_node()).await;
     let rooms = Rooms::of(answers.values().flatten());
     // A node that is behind would not learn of its new replicas.
     let connectivity = context.connectivity();

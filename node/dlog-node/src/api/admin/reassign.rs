@@ -10,7 +10,6 @@ use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_protocol::v1::NodeReportRequest;
 use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::PreferLeader;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SetReplicas};
@@ -40,8 +39,7 @@ pub async fn reassign(
         return Vec::new();
     }
     let logs = wanted.iter().map(|one| one.partition.log.0).collect();
-    let reports =
-        report::gather(context, &NodeReportRequest { logs, ..NodeReportRequest::default() }).await;
+    let reports = report::gather(context, &report::of_logs(logs)).await;
     let view = ClusterView::new(reports, catalogue);
     let mut results = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(IN_FLIGHT_MAX) {

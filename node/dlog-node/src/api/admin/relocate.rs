@@ -10,7 +10,7 @@ use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{NodeId, PartitionIndex};
 use dlog_protocol::TopicRef;
-use dlog_protocol::v1::{MovePartitionRequest, MovePartitionResponse, NodeReportRequest};
+use dlog_protocol::v1::{MovePartitionRequest, MovePartitionResponse};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SetReplicas};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub async fn relocate(
     let topic = lookup::topic(&catalogue, &TopicRef::try_from(request.topic)?)?;
     let info = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
     let nodes = nodes(&catalogue, topic, &request.nodes)?;
-    let asked = NodeReportRequest { logs: vec![info.log.0], ..NodeReportRequest::default() };
+    let asked = report::of_logs(vec![info.log.0]);
     let view = ClusterView::new(report::gather(context, &asked).await, &catalogue);
     let bytes =
         check_alive(&catalogue, info, &view, &format!("{}/{}", topic.name, info.index), &nodes)?;

@@ -128,6 +128,15 @@ impl Metadata {
         Leaders { metadata: self, view }
     }
 
+    /// The leader of one log, at a cost that doesn't grow with its topic.
+    pub async fn leader_of(&self, log: LogId) -> Option<NodeId> {
+        let (node, _) = match self.own_hint(log) {
+            Some(own) => own,
+            None => Leaders { metadata: self, view: self.reports().await }.of(log)?,
+        };
+        Some(node)
+    }
+
     /// As [`Metadata::leaders`], but waits for the elections after a node was just lost. A Kafka
     /// client that is told the dead leader, or none, asks again only up to a second later.
     async fn leaders_after_failover(

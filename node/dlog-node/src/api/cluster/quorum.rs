@@ -4,7 +4,6 @@ use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
-use dlog_protocol::v1::NodeReportRequest;
 use std::sync::Arc;
 
 /// The metadata group as its leader sees it.
@@ -27,8 +26,7 @@ pub struct Member {
 
 /// Asks all nodes. Returns `None` if the group has no leader.
 pub async fn quorum(context: &Arc<NodeContext>) -> Option<Quorum> {
-    let asked =
-        NodeReportRequest { logs: vec![LogId::GROUP_ZERO.0], ..NodeReportRequest::default() };
+    let asked = report::of_node();
     let reports = report::gather(context, &asked).await;
     let view = ClusterView::new(reports, &context.catalogue());
     let leader = view.leader(LogId::GROUP_ZERO)?;

@@ -231,13 +231,8 @@ impl QueueApi {
         let catalogue = self.context().catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::Id(topic))?;
         let log = lookup::partition(&catalogue, info, index)?.log;
-        let (node, _) = self
-            .groups
-            .metadata()
-            .leaders(&catalogue, &[info])
-            .await
-            .of(log)
-            .ok_or_else(|| no_leader(info, index))?;
+        let leader = self.groups.metadata().leader_of(log).await;
+        let node = leader.ok_or_else(|| no_leader(info, index))?;
         Ok(Some(node).filter(|node| *node != self.context().node_id()))
     }
 }

@@ -177,15 +177,7 @@ impl Courier {
             Some(leader) => leader,
             None => {
                 let catalogue = self.context.catalogue();
-                let topic = catalogue
-                    .partition_of_log(log)
-                    .and_then(|partition| catalogue.topic(partition.topic));
-                let (leader, _) = self
-                    .metadata
-                    .leaders(&catalogue, topic.as_slice())
-                    .await
-                    .of(log)
-                    .ok_or_else(unknown_leader)?;
+                let leader = self.metadata.leader_of(log).await.ok_or_else(unknown_leader)?;
                 let mut leaders = self.leaders.lock().expect("no holder panics");
                 leaders.retain(|log, _| catalogue.partition_of_log(*log).is_some());
                 leaders.insert(log, leader);

@@ -7,7 +7,7 @@
 use super::Heartbeat;
 use dlog_core::{LogId, limits};
 use dlog_protocol::v1::HeartbeatRuns;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 /// Both ends forget everything after so many lists, and so lose the logs that have gone. One shard
 /// sends them in about seven minutes.
@@ -22,7 +22,7 @@ const REPEATED_MAX: usize = limits::PEER_QUEUE_BYTES_MAX / Heartbeat::WEIGHT;
 /// Invariant: after the same bundles, the sender's history equals the receiver's.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct History {
-    last: BTreeMap<LogId, Last>,
+    last: HashMap<LogId, Last>,
     lists: usize,
 }
 

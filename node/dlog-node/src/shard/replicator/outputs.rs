@@ -73,10 +73,10 @@ impl Port {
 
     /// Removes a deleted replica.
     pub fn remove(&mut self, replica: ReplicaId) {
-        self.logs.remove(&replica);
+        let log = self.logs.remove(&replica);
         // A reader may keep the handle for long.
         self.published.remove(&replica).inspect(|gone| gone.tail.drop_below(Offset(u64::MAX)));
-        self.replicas.remove(replica);
+        log.inspect(|log| self.replicas.remove(*log, replica));
     }
 
     pub fn carry_out(&mut self, output: ReplicatorOutput<PendingReply>) {
