@@ -12,7 +12,7 @@ use crate::state::view::ClusterView;
 use dlog_core::ReplicaId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::inherited;
-use dlog_core::{LogId, TopicId, TopicName};
+use dlog_core::{TopicId, TopicName};
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
