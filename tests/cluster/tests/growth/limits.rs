@@ -12,7 +12,7 @@ fn partitions_are_bounded_by_memory_and_a_full_node_starts_and_deletes() {
     let mut cluster = Cluster::start_with(&turn, 1, &["--memory", "256MiB"]);
     let says = ["n1 would hold", "256.0 MiB of memory are enough for 1638"];
     dlog(&cluster, "topic create big --partitions 10000").expect_code(UNSAFE).expect_says(&says);
-    dlog(&cluster, "topic create a b --partitions 1000 --dry-run").expect_says(&says);
+    dlog(&cluster, "topic create big --partitions 2000 --dry-run").expect_says(&says);
     assert!(cluster.reasons("partitions_near_limit").is_empty());
 
     ok(&cluster, "topic create a --partitions 1400");
