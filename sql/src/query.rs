@@ -28,7 +28,8 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
     let text = match &args.query {
         None if io::stdin().is_terminal() => None,
         None => Some(
-            dlog_protocol::files::read_list_to_string(io::stdin()).context("can't read statements from standard input")?,
+            dlog_protocol::files::read_list_to_string(io::stdin())
+                .context("can't read statements from standard input")?,
         ),
         query => query.clone(),
     };

@@ -62,7 +62,8 @@ def measure(nodes, rounds):
         dlog(nodes.servers, "cluster", "health", "--wait")
         time.sleep(SETTLING_SECONDS)
 
-    print("| Command | Seconds | Its CPU | The nodes' CPU | Rate against kcat | CPU against kcat |\n" + "|---" * 6 + "|")
+    print("| Command | Seconds | Its CPU | The nodes' CPU | Rate against kcat | CPU against kcat |")
+    print("|---" * 6 + "|")
     writers = {
         "`kcat -P`": [*kcat, "-P", "-l", flights],
         "`dlog produce`": produce,
