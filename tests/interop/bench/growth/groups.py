@@ -113,7 +113,8 @@ def transactions(w):
         return build.produce(t, batch(b"x", Attributes=TRANSACTIONAL, **own)).but(TransactionalId=name)
 
     names = [f"x{number}" for number in range(w.size)]
-    w.pipelined(map(write, names, w.pipelined(init.but(TransactionalId=name) for name in names)))
+    answers = w.pipelined(init.but(TransactionalId=name) for name in names)
+    w.pipelined(map(write, names, answers, strict=True))
 
     def one_round():
         one, number = w.one, w.values["round"]
