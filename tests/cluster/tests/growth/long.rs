@@ -115,7 +115,8 @@ fn an_overload_of_small_nodes() {
     let mut cluster = Cluster::start_with(&turn, 3, SMALL);
     cluster.create_topic("t", 12, &[]);
     ok(&cluster, "queue create q --topic t");
-    let _connections = Vec::from_iter((0..3000).map(|number| {
+    // With the readers, that is nearly all that a node takes from one address.
+    let _connections = Vec::from_iter((0..1950).map(|number| {
         let mut kafka = Kafka::to(&cluster.nodes[number % 3]);
         kafka.topics();
         kafka
