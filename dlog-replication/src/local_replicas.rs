@@ -56,10 +56,11 @@ impl LocalReplicas {
         let mut needed = BTreeMap::new();
         let is_here = |replica: &ReplicaId| replica.node() == self.node;
         for (topic, index) in catalogue.partitions_changed_since(&self.followed) {
-            let [before, now] = [&self.followed, catalogue].map(|it| it.partition(topic, index));
+            let before = self.followed.partition(topic, index);
+            let now = catalogue.partition(topic, index);
             let holders = before.into_iter().chain(now).flat_map(|it| &it.holders);
             affected.extend(holders.copied().filter(is_here));
-            if let Some(now) = catalogue.partition(topic, index) {
+            if let Some(now) = now {
                 needed.extend(now.needed().into_iter().filter(is_here).map(|it| (it, now)));
             }
         }
