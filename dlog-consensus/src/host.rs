@@ -492,7 +492,8 @@ impl Host {
         statuses.retain(|id, _| self.contains(*id));
         for (id, place) in &mut self.replicas {
             // A leader's status includes its followers, which change with every tick.
-            if std::mem::take(&mut place.stepped) || place.replica.is_leader() {
+            let has_followers = || place.replica.is_leader() && !place.replica.leads_alone();
+            if std::mem::take(&mut place.stepped) || has_followers() {
                 statuses.insert(*id, place.replica.status());
             }
         }

@@ -129,6 +129,31 @@ fn proposal() -> Input {
     Input::ProposeAll(vec![proposal])
 }
 
+#[test]
+fn an_idle_leader_without_followers_is_hardly_ticked_and_still_commits() {
+    let mut hosts = Hosts::new(&ReplicaOptions::of_node());
+    let mut alone = Host::new(0);
+    let membership = Membership::of_voters([replica_id(0)]).encode();
+    let create = Create { intent: LogIndex(1), membership, start: LogPoint::default() };
+    let mut out = Vec::new();
+    alone
+        .create(hosts.now, ReplicaOptions::of_node(), replica_id(0), LogId(9), create, &mut out)
+        .expect("valid");
+    hosts.hosts[0] = alone;
+    hosts.cut = vec![0];
+    hosts.carry_out(out);
+    (0..100).for_each(|_| hosts.tick());
+    let mut deadlines = std::collections::BTreeSet::new();
+    for _ in 0..1000 {
+        hosts.tick();
+        deadlines.insert(hosts.hosts[0].replicas[&replica_id(0)].deadline);
+    }
+    assert!(deadlines.len() <= 7, "{deadlines:?}");
+    let before = hosts.commits()[0];
+    hosts.append();
+    assert_eq!(hosts.commits()[0].0, before.0 + 1);
+}
+
 /// A record costs an append and an answer for each follower; the next one tells them that it is
 /// committed, or a notice.
 #[test]

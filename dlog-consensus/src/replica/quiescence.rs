@@ -69,7 +69,10 @@ impl Replica {
     /// How many ticks will have no effect on a replica that is known to be idle.
     fn ticks_left(&self) -> u32 {
         let raft = self.driver.raft();
-        let left = if self.driver.is_leader() {
+        let left = if self.leads_alone() {
+            // It has nobody to send heartbeats to, or to hear from.
+            (WHOLE_STEP_TICKS - self.ticks % WHOLE_STEP_TICKS) as usize
+        } else if self.driver.is_leader() {
             // A leader also has to check whether it still has a majority.
             let heartbeat = raft.heartbeat_timeout().saturating_sub(raft.heartbeat_elapsed());
             heartbeat.min(raft.election_timeout().saturating_sub(raft.election_elapsed))
@@ -77,6 +80,11 @@ impl Replica {
             raft.randomized_election_timeout().saturating_sub(raft.election_elapsed)
         };
         spared(left)
+    }
+
+    /// Whether it leads a log that has no other member.
+    pub(crate) fn leads_alone(&self) -> bool {
+        self.driver.is_leader() && self.driver.raft().prs().iter().len() == 1
     }
 
     /// The data from which an idle follower answers its leader; `None` if this replica leads or

@@ -83,6 +83,8 @@ impl Change<'_> {
             let (known, left_out) = Known::find_delayed(self.client, self.queue, wanted).await?;
             report.problems.extend(left_out);
             known
+        } else if let (Some(names), None) = (self.jobs, self.reason) {
+            Known::find_named(&self.client.admin(), self.queue, names).await?
         } else {
             Known::find(&self.client.admin(), self.queue, JobState::Dead, u64::MAX).await?
         };

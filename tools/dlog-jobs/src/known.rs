@@ -1,5 +1,6 @@
 //! [`Known`]: what a queue says of its jobs in one state, without a read of any record.
 
+use crate::choosing::Name;
 use crate::old_progress::OldProgress;
 use crate::ranges::{Offsets, length};
 use dlog_client::v1::{Death, JobRange, JobState, LetterRange};
@@ -36,11 +37,17 @@ pub struct Known {
 }
 
 #[derive(Clone, Copy)]
-struct Wanted {
+struct Wanted<'a> {
     /// The number of jobs after which no further page is read.
     enough: u64,
     /// See [`Known::find_newest`].
     others_max: usize,
+    /// If set, jobs without letters may be left out unless they are among these.
+    named: Option<&'a Offsets>,
+}
+
+impl Wanted<'_> {
+    const ALL: Self = Wanted { enough: u64::MAX, others_max: usize::MAX, named: None };
 }
 
 impl Known {
@@ -51,7 +58,7 @@ impl Known {
         state: JobState,
         enough: u64,
     ) -> Result<Known, Error> {
-        Known::read(admin, queue, state, Wanted { enough, others_max: usize::MAX }).await
+        Known::read(admin, queue, state, Wanted { enough, ..Wanted::ALL }).await
     }
 
     /// The dead jobs whose deaths the queue remembers, and at least the newest `others_max` ranges
@@ -61,14 +68,24 @@ impl Known {
         queue: &str,
         others_max: usize,
     ) -> Result<Known, Error> {
-        Known::read(admin, queue, JobState::Dead, Wanted { enough: u64::MAX, others_max }).await
+        Known::read(admin, queue, JobState::Dead, Wanted { others_max, ..Wanted::ALL }).await
+    }
+
+    /// The dead jobs with letters, and of the others at least those with these names.
+    pub(crate) async fn find_named(
+        admin: &Admin,
+        queue: &str,
+        names: &[Name],
+    ) -> Result<Known, Error> {
+        let named = Some(&Offsets::of_names(names));
+        Known::read(admin, queue, JobState::Dead, Wanted { named, ..Wanted::ALL }).await
     }
 
     async fn read(
         admin: &Admin,
         queue: &str,
         state: JobState,
-        wanted: Wanted,
+        wanted: Wanted<'_>,
     ) -> Result<Known, Error> {
         let mut known = Known { queue: queue.to_owned(), ..Known::default() };
         // Letters come first, since their jobs join the others when they expire.
@@ -76,12 +93,15 @@ impl Known {
         let mut from = None;
         let mut count = 0;
         loop {
-            let page = match admin.page_of_jobs(queue, state, from).await {
+            let mut page = match admin.page_of_jobs(queue, state, from).await {
                 Err(error) if error.code() == ErrorCode::Unsupported && has_letters => {
                     return Ok(known);
                 }
                 page => page?,
             };
+            if let Some(named) = wanted.named {
+                page.next = page.next.map(|next| named.skip_to_wanted(&page.jobs, next));
+            }
             count += page.jobs.iter().map(length).sum::<u64>();
             known.jobs.extend(page.jobs);
             (known.hidden, from) = (known.hidden + page.hidden, page.next);
@@ -94,7 +114,7 @@ impl Known {
     }
 
     /// Returns whether the queue can have letters.
-    async fn find_letters(&mut self, admin: &Admin, wanted: Wanted) -> Result<bool, Error> {
+    async fn find_letters(&mut self, admin: &Admin, wanted: Wanted<'_>) -> Result<bool, Error> {
         let mut from = None;
         let mut tails = Vec::new();
         let mut tails_are_empty = false;

@@ -54,6 +54,20 @@ impl Offsets {
         last.is_some_and(|(_, end)| *end > range.first)
     }
 
+    /// Where a list of jobs goes on after `page`, if only those of the set are wanted. The list's
+    /// own `next` has no topic's name.
+    pub fn skip_to_wanted(&self, page: &[JobRange], next: JobRange) -> JobRange {
+        let Some(last) = page.last().filter(|last| last.topic_id == next.topic_id) else {
+            return next;
+        };
+        let rest = JobRange { topic: last.topic.clone(), end: u64::MAX, ..next };
+        let [wanted, _] = self.divide(&rest);
+        match wanted.into_iter().next() {
+            Some(wanted) => wanted,
+            None => JobRange { partition: rest.partition + 1, first: 0, ..rest },
+        }
+    }
+
     /// The parts of a range that are in the set, and the others.
     pub fn divide(&self, jobs: &JobRange) -> [Vec<JobRange>; 2] {
         let mut inside = Vec::new();
@@ -134,6 +148,19 @@ pub fn pair(letters: JobRange, jobs: Option<JobRange>) -> LetterRange {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_skips_to_the_next_named_job_or_partition() {
+        let named = Offsets::of_names(&[("t".into(), 0, 5), ("t".into(), 0, 900)]);
+        let page = [JobRange { topic: "t".into(), topic_id: 1, end: 9, ..JobRange::default() }];
+        let skipped = |topic_id, first| {
+            let next = JobRange { topic_id, first, end: first + 1, ..JobRange::default() };
+            let from = named.skip_to_wanted(&page, next);
+            (from.topic_id, from.partition, from.first)
+        };
+        assert_eq!([10, 900, 901].map(|at| skipped(1, at)), [(1, 0, 900), (1, 0, 900), (1, 1, 0)]);
+        assert_eq!(skipped(2, 10), (2, 0, 10), "the other topic's name is unknown");
+    }
 
     #[test]
     fn a_range_is_divided_by_the_offsets_of_its_own_partition() {

@@ -106,9 +106,10 @@ impl Known {
             if let Delayed::Named(names) = wanted { Some(Offsets::of_names(names)) } else { None };
         let mut from = None;
         loop {
-            let page = admin.page_of_jobs(&self.queue, JobState::Delayed, from).await?;
+            let mut page = admin.page_of_jobs(&self.queue, JobState::Delayed, from).await?;
             match &named {
                 Some(named) => {
+                    page.next = page.next.map(|next| named.skip_to_wanted(&page.jobs, next));
                     self.jobs.extend(page.jobs.iter().flat_map(|it| inside(named.divide(it))))
                 }
                 None => self.jobs.extend(page.jobs),

@@ -54,4 +54,6 @@ pub fn finish_a_topic(life: &mut Life) {
         );
     }
     life.step(format!("group delete {GROUP} --yes"));
+    // No restart, recovery or upgrade may make the other groups look abandoned.
+    life.admin("group delete --idle-for 1d --yes").ok().expect_says(&["deleted 0 groups"]);
 }

@@ -102,7 +102,7 @@ fn bound_of_mutant(mutant: Mutant) -> (Place, u64) {
         Mutant::BalanceIgnoresLinks | Mutant::FitnessIgnoresClock | Mutant::BalanceIgnoresRacks => {
             (Place::Cluster(Shape::Leaders), 60)
         }
-        Mutant::BytesIgnoreReceiver => (Place::Cluster(Shape::Leaders), 60),
+        Mutant::BytesIgnoreReceiver => (Place::Cluster(Shape::Leaders), 30),
         Mutant::QueuedIsDurable => (mixed, 80),
         Mutant::NoCheckpointUnreported => (mixed, 300),
         Mutant::TruncationForgotten => (Place::Cluster(Shape::Behind), 60),

@@ -25,6 +25,9 @@ const THROTTLE_TURNS: u8 = 8;
 /// The round trip between two racks that the replicas are told, in ticks.
 const RACKS_APART: u32 = 2;
 
+/// The planner's steps in a run, for each pair of a partition and a node.
+const STEPS_PER_PLACE_MAX: u64 = 5;
+
 /// What the planner is told. The real sizes are too small to move a replica.
 fn size_of_log(log: LogId) -> u64 {
     [0, 1, 9][log.0 as usize % 3] << 30
@@ -67,6 +70,11 @@ impl World {
         for step in planner::next_steps(&catalogue, &self.seen_by(node)) {
             racks::check_step(&catalogue, &step).map_err(Failure::correctness)?;
             self.counts.planned += 1;
+            // Each move counts as a change, so endless ones would keep the run from ending.
+            let places = catalogue.partitions().len() * catalogue.nodes().len();
+            if self.counts.planned > STEPS_PER_PLACE_MAX * places as u64 {
+                return Err(Failure::liveness(format!("moves don't come to rest: {step:?}")));
+            }
             self.command(step, Purpose::Plan);
         }
         Ok(())
