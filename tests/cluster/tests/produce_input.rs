@@ -1,7 +1,8 @@
 //! What people save and pipe into `dlog produce`: it becomes the records that they mean, or an
 //! error names the command that helps.
 
-use dlog_cluster_tests::{Cluster, Turn, verb};
+use dlog_cluster_tests::{Cluster, Turn, verb, wait};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::process::Stdio;
@@ -169,5 +170,45 @@ fn is_reported_where_standard_output_is_full() {
     let said = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(1), "{said}");
     assert!(said.contains("No space left") && said.contains("2 records acked"), "{said}");
+    cluster.finish();
+}
+
+#[test]
+fn a_closed_pipe_ends_no_load_and_hides_neither_a_failure_nor_drift() {
+    let turn = Turn::take("produce-closed-pipe");
+    let cluster = Cluster::start(&turn, 1);
+    let exit_code = |line: &str, file: String| {
+        std::fs::write(turn.dir().join("file"), file).expect("a folder");
+        let (_, closed) = std::io::pipe().expect("a pipe");
+        let mut command = verb::command(&cluster.servers());
+        command.current_dir(turn.dir()).args(line.split(' ')).stdout(closed).stderr(Stdio::null());
+        command.status().expect("it runs").code()
+    };
+    assert_eq!(exit_code("apply file --dry-run", "[topics.t]\n".into()), Some(5));
+    cluster.create_topic("t", 1, &[]);
+    assert_eq!(exit_code("produce t file -v", "x\n".repeat(300_000)), Some(0));
+    assert_eq!(cluster.describe("t")["partitions"][0]["high_watermark"], 300_000);
+    assert_eq!(exit_code("produce t file --key-separator : -o json", "a:1\nb\n".into()), Some(1));
+    cluster.finish();
+}
+
+#[test]
+fn an_interrupted_load_names_the_lines_that_it_has_not_sent() {
+    let turn = Turn::take("produce-interrupted");
+    let cluster = Cluster::start(&turn, 1);
+    cluster.create_topic("t", 1, &[]);
+    let mut command = verb::command(&cluster.servers());
+    command.args(["produce", "t", "-o", "json"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.spawn().expect("it runs");
+    let mut input = child.stdin.take().expect("a pipe");
+    input.write_all(b"a\nb\nhalf").expect("it reads");
+    wait::until("two lines are stored", wait::LONG, || {
+        (cluster.describe("t")["partitions"][0]["high_watermark"] == 2).then_some(())
+    });
+    kill_process(Pid::from_child(&child), Signal::INT).expect("it runs");
+    let ended = child.wait_with_output().expect("it ends");
+    let report: serde_json::Value = serde_json::from_slice(&ended.stdout).expect("a report");
+    assert_eq!(ended.status.code(), Some(130));
+    assert_eq!(report["missing"], serde_json::json!([[3, null]]), "{report}");
     cluster.finish();
 }

@@ -41,6 +41,15 @@ pub fn check<T>(result: io::Result<T>) -> anyhow::Result<T> {
     }
 }
 
+/// For output beside work that must not end with its reader: exit code 0 would say that the work is
+/// done.
+///
+/// # Errors
+/// Any but [`Closed`].
+pub fn unless_closed(printed: anyhow::Result<()>) -> anyhow::Result<()> {
+    printed.or_else(|error| if error.is::<Closed>() { Ok(()) } else { Err(error) })
+}
+
 /// Prints text for humans on standard output.
 ///
 /// # Errors

@@ -176,8 +176,9 @@ impl<'a> Plan<'a> {
         let listed = BTreeMap::from_iter(listed.iter().map(|topic| (topic.id, topic)));
         let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
         let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));
-        let compared =
-            stream::iter(&declared.topics).map(|topic| topic.compare(client, &listed, &delaying));
+        let known = crate::topic::risks::KnownQueues::default();
+        let compared = stream::iter(&declared.topics)
+            .map(|topic| topic.compare(client, &known, &listed, &delaying));
         plan.add(compared.buffered(COMPARED_AT_ONCE).collect().await, Change::Topic);
         let changing = Vec::from_iter(plan.differences.iter().filter_map(|it| match &it.change {
             Change::Topic(change) => Some(change.topic()),
@@ -213,9 +214,8 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
         confirmed.context("can't compare the file with the cluster; nothing was changed")?;
     let Plan { differences, errors } = Plan::new(&confirmed, declared, args).await?;
     if args.dry_run {
-        out::print(&String::from_iter(
-            differences.iter().flat_map(Difference::lines).map(|line| line + "\n"),
-        ))?;
+        let lines = differences.iter().flat_map(Difference::lines).map(|line| line + "\n");
+        out::unless_closed(out::print(&String::from_iter(lines)))?;
     }
     if !errors.is_empty() {
         errors.iter().for_each(|error| out::note(problem::text(error)));
@@ -225,7 +225,8 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
     let mut undeclared = Vec::new();
     if args.exact {
         undeclared = exact::undeclared(&confirmed, declared).await?;
-        undeclared.iter().try_for_each(|line| out::print(&format!("{line}\n")))?;
+        let lines = undeclared.iter().map(|line| format!("{line}\n"));
+        out::unless_closed(out::print(&String::from_iter(lines)))?;
     }
     if differences.is_empty() && undeclared.is_empty() {
         out::note(format!(

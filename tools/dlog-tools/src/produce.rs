@@ -430,9 +430,6 @@ pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
             }
         };
         args.explain(&mut ended, &starts);
-        if ended.is_unread() && transaction.is_none() {
-            return Ok(Exit::Done);
-        }
         end(&args, (&ended, transaction), began.elapsed(), ended.exit())
     })
 }
@@ -460,12 +457,12 @@ fn end(
         return Ok(transaction.exit(exit));
     }
     if args.output.is_json() {
-        match out::json(&report) {
-            Err(error) if !error.is::<out::Closed>() => {
+        match out::unless_closed(out::json(&report)) {
+            Err(error) => {
                 out::note(format!("error: {error:#}; the report follows here instead:"));
                 exit = if exit == Exit::Done { Exit::Failed } else { exit };
             }
-            told => return told.map(|()| exit),
+            Ok(()) => return Ok(exit),
         }
     }
     let typed = advice::typed();

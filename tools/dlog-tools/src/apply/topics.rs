@@ -79,6 +79,7 @@ impl Topic {
     pub async fn compare(
         &self,
         client: &Client,
+        queues: &risks::KnownQueues,
         listed: &BTreeMap<u64, &TopicSummary>,
         delaying: &[&str],
     ) -> anyhow::Result<Difference<Change<'_>>> {
@@ -91,7 +92,7 @@ impl Topic {
             }
         };
         let compared = match &found {
-            Some(found) => self.alteration(client, found, listed, delaying).await,
+            Some(found) => self.alteration(client, found, queues, listed, delaying).await,
             None => self.creation(&admin).await,
         };
         let Err(error) = compared else { return Ok(compared?) };
@@ -187,6 +188,7 @@ impl Topic {
         &self,
         client: &Client,
         found: &TopicDescription,
+        queues: &risks::KnownQueues,
         listed: &BTreeMap<u64, &TopicSummary>,
         delaying: &[&str],
     ) -> Result<Difference<Change<'_>>, Error> {
@@ -225,14 +227,22 @@ impl Topic {
         let has_settings = !settings.is_empty();
         details.extend(settings);
         let deletes = has_settings
-            && risks::of_settings(client, found, &changed(&before, &after), &after, delaying).await;
+            && risks::of_settings(
+                client,
+                queues,
+                found,
+                &changed(&before, &after),
+                &after,
+                delaying,
+            )
+            .await;
 
         let present = found.partitions.len() as u32;
         let partitions = self.partitions.filter(|count| *count != present);
         if let Some(count) = partitions {
             admin.add_partitions(name, count, true).await?;
             details.push(setting("partitions", &count.to_string(), Some(&present.to_string())));
-            risks::of_added_partitions(client, found).await;
+            risks::of_added_partitions(client, queues, found).await;
         }
         let change = Change::Alter { topic: self, id, has_settings, replicas, partitions };
         Ok(self.difference(details, deletes || partitions.is_some(), change))

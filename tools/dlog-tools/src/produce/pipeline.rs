@@ -91,9 +91,8 @@ enum Event {
     Rejected { line: u64, error: Error },
     /// The input is wrong; nothing after this is sent.
     BadInput(BadInput),
-    /// Sending ended early, before the line `first`. `more` says whether further lines were already
-    /// read.
-    Unsent { first: u64, more: bool },
+    /// Sending ended early, before the line `first`.
+    Unsent { first: u64 },
 }
 
 /// The progress of reading, and its display.
@@ -148,11 +147,6 @@ impl RunResult {
 }
 
 impl RunResult {
-    /// Whether standard output was closed. That is no failure, and nothing is printed.
-    pub fn is_unread(&self) -> bool {
-        self.error.as_ref().is_some_and(|(_, error)| error.is::<out::Closed>())
-    }
-
     /// Keeps the error of the first line that has one.
     fn note(&mut self, line: u64, error: anyhow::Error) {
         if self.error.as_ref().is_none_or(|(first, _)| line < *first) {
@@ -196,7 +190,7 @@ impl Pipeline {
         loop {
             if self.events.is_empty()
                 && sink.is_dirty()
-                && let Err(error) = out::check(sink.flush())
+                && let Err(error) = out::unless_closed(out::check(sink.flush()))
             {
                 self.stop.cancel();
                 ended.note(0, error);
@@ -205,7 +199,7 @@ impl Pipeline {
             tokio::select! {
                 event = self.events.recv() => match event {
                     None => break,
-                    Some(Event::Unsent { first, more }) => unsent = Some((first, more)),
+                    Some(Event::Unsent { first }) => unsent = Some(first),
                     Some(event) => {
                         if self.take(&mut ended, verbose.then_some(&mut sink), event) {
                             self.stop.cancel();
@@ -222,11 +216,7 @@ impl Pipeline {
                 }
             }
         }
-        // A user who interrupts an endless input misses no lines, and one who closed standard
-        // output wants no report.
-        if let Some((first, _)) =
-            unsent.filter(|(_, more)| (*more || !ended.interrupted) && !ended.is_unread())
-        {
+        if let Some(first) = unsent {
             let last = tokio::select! {
                 last = end_of_input(&mut self.last_line, &reading.read, !ended.interrupted) => last,
                 () = &mut interrupt => None,
@@ -293,7 +283,7 @@ fn count(
             let printed = offsets.zip(own()).try_for_each(|(offset, Source { line, .. })| {
                 writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle())
             });
-            return out::check(printed).map_err(|error| (0, error));
+            return out::unless_closed(out::check(printed)).map_err(|error| (0, error));
         }
         Err(error) => error,
     };
@@ -368,8 +358,7 @@ impl SendTask {
             }
         };
         if ended_early {
-            let more = self.parsed.try_recv().is_ok();
-            self.emit(Event::Unsent { first: next, more });
+            self.emit(Event::Unsent { first: next });
         }
         // The reader then only counts.
         drop(self.parsed);

@@ -56,10 +56,11 @@ pub struct AlterArgs {
 pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
     let config = settings(&args.config)?;
     let client = args.client.connect().await?;
+    let queues = risks::KnownQueues::default();
     let mut resized = Vec::new();
     let exit = each(&args.names, async |name| {
         let name = name.as_str();
-        let before = review(&client, name, &config, &args).await?;
+        let before = review(&client, &queues, name, &config, &args).await?;
         let admin = client.admin().only_topic(TopicId(before.id));
         if !config.is_empty() || args.replicas.is_some() {
             alter_one(&admin, &before, config.clone(), &args).await?;
@@ -85,6 +86,7 @@ pub async fn alter(args: AlterArgs) -> anyhow::Result<Exit> {
 /// as it is.
 async fn review(
     client: &Client,
+    queues: &risks::KnownQueues,
     name: &str,
     config: &BTreeMap<String, String>,
     args: &AlterArgs,
@@ -105,7 +107,7 @@ async fn review(
             None => admin.alter_topic(name, config.clone(), true).await,
         };
         let after = after.with_context(cannot)?;
-        is_risky |= risks::of_settings(client, &before, config, &after, &[]).await;
+        is_risky |= risks::of_settings(client, queues, &before, config, &after, &[]).await;
         let [old, new] = [before.config.clone(), after].map(without_inheritance);
         planned = changes(&old, &new);
     }
@@ -115,7 +117,7 @@ async fn review(
             let added = admin.add_partitions(name, count, true).await;
             added.with_context(|| format!("can't give topic {name} {count} partitions"))?;
         }
-        is_risky |= risks::of_added_partitions(client, &before).await;
+        is_risky |= risks::of_added_partitions(client, queues, &before).await;
         planned.push(format!("partitions = {count} (it was {present})"));
     }
     if is_risky && !args.dry_run {

@@ -9,6 +9,7 @@ use dlog_client::{Client, ConsumerOptions, Error, Selection, Start};
 use dlog_format::deletion::DeletionJson;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::sync::OnceCell;
 
 type Config = BTreeMap<String, String>;
 
@@ -16,10 +17,21 @@ type Config = BTreeMap<String, String>;
 const SAMPLE_RECORDS: u64 = 1_000;
 const SAMPLE_WITHIN: Duration = Duration::from_secs(5);
 
+/// The cluster's queues, which one command asks for at most once, however many topics it changes.
+#[derive(Default)]
+pub struct KnownQueues(OnceCell<Queues>);
+
+impl KnownQueues {
+    async fn get(&self, client: &Client) -> &Queues {
+        self.0.get_or_init(|| Queues::find(client)).await
+    }
+}
+
 /// Warns of what the `changed` settings take away, and returns whether they do. The topic has the
 /// settings `after` then. The `excepted` queues are about to get another limit on delays.
 pub async fn of_settings(
     client: &Client,
+    queues: &KnownQueues,
     topic: &TopicDescription,
     changed: &Config,
     after: &Config,
@@ -32,7 +44,7 @@ pub async fn of_settings(
     if deletion.is_none() && !queue_losses::changes_retention(changed) {
         return is_risky;
     }
-    let queues = Queues::find(client).await;
+    let queues = queues.get(client).await;
     if dlog_jobs::compacts(after) && !dlog_jobs::compacts(&topic.config) {
         is_risky |= warn(queues.warnings_of_compaction(name));
     }
@@ -46,9 +58,13 @@ pub async fn of_settings(
 
 /// Warns of what more partitions do to the order of a key's records, and returns whether that
 /// concerns the topic.
-pub async fn of_added_partitions(client: &Client, topic: &TopicDescription) -> bool {
+pub async fn of_added_partitions(
+    client: &Client,
+    queues: &KnownQueues,
+    topic: &TopicDescription,
+) -> bool {
     let name = &topic.name;
-    let is_ordered = warn(Queues::find(client).await.warnings_of_added_partitions(name));
+    let is_ordered = warn(queues.get(client).await.warnings_of_added_partitions(name));
     let has_keys = tokio::time::timeout(SAMPLE_WITHIN, has_keys(client, name)).await;
     // A topic that can't be read may have keys.
     if matches!(has_keys, Ok(Ok(false))) {
