@@ -42,7 +42,8 @@ impl Invocation<'_> {
                 format!("--from=-{back}"),
             ];
             look.extend(self.servers.iter().flat_map(|servers| ["-s".to_owned(), servers.clone()]));
-            let lines = shown(unknown);
+            // No later run can tell which they were.
+            let lines = as_argument(unknown, "unknown");
             text.push_str(&format!(
                 "\nlines that may or may not be in the topic: {lines}; to find out, check the end \
                  of each partition:"
@@ -50,7 +51,7 @@ impl Invocation<'_> {
             text.push_str(&format!("\n  {}", shell_line(&look)));
         }
         if tally.is_partial() {
-            let again = shell_line(&self.with_lines(&as_argument(tally.missing())));
+            let again = shell_line(&self.with_lines(&as_argument(tally.missing(), "missing")));
             let corrected = self
                 .bad_line
                 .map_or(String::new(), |line| format!(", once line {line} is corrected"));
@@ -104,12 +105,12 @@ fn shown(lines: &Ranges) -> String {
 }
 
 /// The lines as `--lines` takes them: themselves, or a file that names them.
-fn as_argument(lines: &Ranges) -> String {
+fn as_argument(lines: &Ranges, kind: &str) -> String {
     let text = lines.to_string();
     if text.len() <= INLINE_BYTES_MAX {
         return text;
     }
-    let path = std::env::temp_dir().join(format!("dlog-missing-lines-{}", std::process::id()));
+    let path = std::env::temp_dir().join(format!("dlog-{kind}-lines-{}", std::process::id()));
     let file = OpenOptions::new().write(true).create_new(true).open(&path);
     match file.and_then(|mut file| file.write_all(text.as_bytes())) {
         Ok(()) => format!("@{}", path.display()),
@@ -188,7 +189,7 @@ mod tests {
     fn a_long_list_is_a_file_that_lines_takes() {
         let mut lines = Ranges::default();
         (1..2000).for_each(|line| lines.add(2 * line, 2 * line));
-        let argument = as_argument(&lines);
+        let argument = as_argument(&lines, "missing");
         assert!(argument.starts_with('@') && shown(&lines).len() < 150, "{argument}");
         assert_eq!(Ranges::parse(&argument), Ok(lines));
         std::fs::remove_file(&argument[1..]).expect("it was written");
