@@ -486,8 +486,8 @@ impl Host {
     }
 
     /// Updates the status of every replica in `statuses`. Pass an empty map at first and the same
-    /// map afterwards, because followers that were not stepped since the last call are not written
-    /// again.
+    /// map afterwards, because only leaders with followers, and replicas that were stepped since
+    /// the last call, are written again.
     pub fn collect_statuses(&mut self, statuses: &mut BTreeMap<ReplicaId, Status>) {
         statuses.retain(|id, _| self.contains(*id));
         for (id, place) in &mut self.replicas {
