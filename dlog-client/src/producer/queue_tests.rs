@@ -37,6 +37,8 @@ struct Model {
     pushes: u64,
     held: usize,
     told: BTreeMap<u32, Result<Offset, Outcome>>,
+    /// The record that was sent under each epoch and sequence number.
+    numbered: BTreeMap<(i16, i32), u32>,
     finding: Option<Find>,
     leader: usize,
     log: Vec<Entry>,
@@ -48,6 +50,14 @@ struct Model {
 
 fn refused(code: ErrorCode, outcome: Outcome, hinted: bool) -> Refused {
     Refused { error: Error::new(ErrorDetail::new(code, Stage::Service, outcome, "said")), hinted }
+}
+
+fn sequence_and_records(batch: &Bytes) -> (Option<ProducerSequence>, Vec<u32>) {
+    let header = BatchHeader::decode(batch).expect("a batch");
+    let number = |key: Bytes| u32::from_be_bytes(key[..].try_into().expect("4 bytes"));
+    let decoded = decode_records(batch).expect("a batch");
+    let records = decoded.map(|one| number(one.expect("whole").record.key.expect("a key")));
+    (header.producer(), records.collect())
 }
 
 impl Model {
@@ -76,6 +86,7 @@ impl Model {
             pushes: 0,
             held: 0,
             told: BTreeMap::new(),
+            numbered: BTreeMap::new(),
             finding: None,
             leader: 0,
             log: Vec::new(),
@@ -102,6 +113,7 @@ impl Model {
                     assert!(self.finding.replace(find).is_none(), "one search at a time")
                 }
                 Output::Send(send) => {
+                    self.check_sequence(&send.batch);
                     let stream = self.streams.last_mut().expect("a link was found");
                     if stream.open {
                         stream.requests.push_back((send.attempt, send.batch));
@@ -120,6 +132,16 @@ impl Model {
                 refused(ErrorCode::Unavailable, Outcome::Rejected, false),
             );
             self.carry_out();
+        }
+    }
+
+    /// No two records share a sequence number. A leader shows such a fault only in rare histories,
+    /// as a record that is stored twice or not at all.
+    fn check_sequence(&mut self, batch: &Bytes) {
+        let (Some(first), records) = sequence_and_records(batch) else { return };
+        for (sequence, record) in (first.base_sequence..).zip(records) {
+            let known = *self.numbered.entry((first.epoch, sequence)).or_insert(record);
+            assert_eq!(known, record, "sequence {sequence} of epoch {}", first.epoch);
         }
     }
 
@@ -174,12 +196,7 @@ impl Model {
             }
             _ => {}
         }
-        let header = BatchHeader::decode(&batch).expect("a batch");
-        let number = |key: Bytes| u32::from_be_bytes(key[..].try_into().expect("4 bytes"));
-        let decoded = decode_records(&batch).expect("a batch");
-        let records: Vec<u32> =
-            decoded.map(|one| number(one.expect("whole").record.key.expect("a key"))).collect();
-        let sequence = header.producer();
+        let (sequence, records) = sequence_and_records(&batch);
         match self.admit(sequence) {
             Ok(Some(original)) => self.log[original].askers.push((at, attempt)),
             Ok(None) => {
@@ -365,10 +382,10 @@ proptest! {
 
 /// A record whose deadline passed between two attempts was said to be rejected, and went out with
 /// the rest of its batch; a batch got a new epoch while an older attempt at another node could
-/// still arrive, and stood twice.
+/// still arrive, and stood twice; a new epoch counted a batch's calls, and not its records.
 #[test]
 fn seeds_that_showed_a_bug() {
-    for seed in [12202041212702418766, 2627036287893645284] {
+    for seed in [12202041212702418766, 2627036287893645284, 1830594790429775437] {
         play(seed);
     }
 }

@@ -97,7 +97,7 @@ impl<W: Caller> PartitionQueue<W> {
         for in_flight in &mut self.in_flight_batches {
             in_flight.bytes = stamp_producer(&in_flight.bytes, sequence);
             in_flight.renewals += 1;
-            let count = in_flight.waiters.len() as u32;
+            let count = in_flight.records() as u32;
             sequence.base_sequence = ProducerSequence::advance(sequence.base_sequence, count);
         }
         self.sequence = Some(sequence);
