@@ -7,7 +7,9 @@ use super::Test;
 use super::json_text::{self, Place};
 use super::number::Number;
 use crate::limits::{FILTER_CONDITIONS_MAX, FILTER_POINTER_DEPTH_MAX};
+use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::ops::Range;
 
 /// A JSON pointer, such as `/a/0/b`.
 #[derive(Clone, Debug)]
@@ -28,20 +30,60 @@ impl Pointer {
 
     /// The JSON that the pointer names in `json`, if that is valid and has it.
     pub fn find<'a>(&self, json: &'a str) -> Option<&'a str> {
-        self.0.iter().try_fold(json, |json, step| {
-            let mut found = None;
-            json_text::members(json, |place, member| match place {
-                Place::Name(name)
-                    if json_text::unquote(name).is_some_and(|name| name == step.name) =>
-                {
-                    found = Some(member)
-                }
-                Place::Index(index) if step.index == Some(index) => found = Some(member),
-                _ => {}
-            })?;
-            found
-        })
+        let [found] = find_each([&self.0], json.as_bytes())?;
+        Some(&json[found?])
     }
+
+    /// Where the JSON that each pointer names stands in `json`, which is read once. `None` unless
+    /// `json` is a valid object or array, and all names beside the pointers' paths are UTF-8.
+    pub fn find_both(
+        pointers: [Option<&Pointer>; 2],
+        json: &[u8],
+    ) -> Option<[Option<Range<usize>>; 2]> {
+        find_each(pointers.map(|pointer| pointer.map_or(&[][..], |pointer| &pointer.0)), json)
+    }
+}
+
+/// An empty path finds nothing. Of a repeated name the last one counts.
+fn find_each<const N: usize>(
+    paths: [&[Step]; N],
+    json: &[u8],
+) -> Option<[Option<Range<usize>>; N]> {
+    let mut found = [const { None }; N];
+    let mut has_only_text = true;
+    json_text::spans(json, |index, name, value| {
+        let name = name.map(|name| name_of(&json[name]));
+        has_only_text &= name != Some(None);
+        for (path, found) in paths.iter().zip(&mut found) {
+            let is_named = |step: &Step| match &name {
+                Some(name) => name.as_deref() == Some(step.name.as_bytes()),
+                None => step.index == Some(index),
+            };
+            if path.first().is_some_and(is_named) {
+                *found = Some(value.clone());
+            }
+        }
+    })?;
+    for (path, found) in paths.iter().zip(&mut found).filter(|(path, _)| path.len() > 1) {
+        let parent = found.take().filter(|parent| matches!(json[parent.start], b'{' | b'['));
+        if let Some(Range { start, end }) = parent {
+            let [inner] = find_each([&path[1..]], &json[start..end])?;
+            *found = inner.map(|inner| start + inner.start..start + inner.end);
+        }
+    }
+    has_only_text.then_some(found)
+}
+
+/// A member's name without its quotes and escapes; `None` if it isn't UTF-8. A name with half a
+/// surrogate pair becomes a byte that no pointer has.
+#[inline]
+fn name_of(quoted: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let name = &quoted[1..quoted.len() - 1];
+    if name.iter().all(|byte| byte.is_ascii() && *byte != b'\\') {
+        return Some(name.into());
+    }
+    let unquoted = json_text::unquote(str::from_utf8(quoted).ok()?);
+    Some(unquoted.map_or(vec![0xff], |name| name.into_owned().into_bytes()).into())
 }
 
 /// One level of a JSON pointer.

@@ -4,6 +4,7 @@
 //! numbers makes expressions such as `numbers == []` ambiguous, so released programs would break.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 /// Where a member stands.
 #[derive(Clone, Copy)]
@@ -37,6 +38,17 @@ pub fn of_value(value: &str) -> &str {
 /// Gives `visit` the place and the text of each member. `None` if `json` is not one valid object
 /// or array; `visit` may have been called even then.
 pub fn members<'a>(json: &'a str, mut visit: impl FnMut(Place<'a>, &'a str)) -> Option<()> {
+    spans(json.as_bytes(), |index, name, value| {
+        visit(name.map_or(Place::Index(index), |name| Place::Name(&json[name])), &json[value]);
+    })
+}
+
+/// As [`members`], with each member's index, and where its name and its value stand. The strings of
+/// `json` needn't be UTF-8.
+pub(super) fn spans(
+    json: &[u8],
+    mut visit: impl FnMut(usize, Option<Range<usize>>, Range<usize>),
+) -> Option<()> {
     let mut text = Cursor { text: json, at: 0 };
     let closer = text.open()?;
     let mut index = 0;
@@ -44,8 +56,8 @@ pub fn members<'a>(json: &'a str, mut visit: impl FnMut(Place<'a>, &'a str)) -> 
         if index > 0 {
             text.expect(b',')?;
         }
-        let place = if closer == b'}' { Place::Name(text.name()?) } else { Place::Index(index) };
-        visit(place, text.value()?);
+        let name = if closer == b'}' { Some(text.name()?) } else { None };
+        visit(index, name, text.value()?);
         index += 1;
     }
     text.peek().is_none().then_some(())
@@ -53,8 +65,8 @@ pub fn members<'a>(json: &'a str, mut visit: impl FnMut(Place<'a>, &'a str)) -> 
 
 /// The content of `json`, if it is one valid string.
 pub(super) fn string(json: &str) -> Option<Cow<'_, str>> {
-    let mut text = Cursor { text: json, at: 0 };
-    let quoted = text.string()?;
+    let mut text = Cursor { text: json.as_bytes(), at: 0 };
+    let quoted = &json[text.string()?];
     text.peek().is_none().then(|| unquote(quoted))?
 }
 
@@ -96,13 +108,13 @@ fn escape(bytes: &[u8]) -> Option<(u16, usize)> {
 
 /// Its methods skip white space before what they read, and return `None` for invalid syntax.
 struct Cursor<'a> {
-    text: &'a str,
+    text: &'a [u8],
     at: usize,
 }
 
 impl<'a> Cursor<'a> {
     fn rest(&self) -> &'a [u8] {
-        &self.text.as_bytes()[self.at..]
+        &self.text[self.at..]
     }
 
     /// Returns whether there were any.
@@ -110,6 +122,23 @@ impl<'a> Cursor<'a> {
         let count = self.rest().iter().take_while(|byte| skips(**byte)).count();
         self.at += count;
         count > 0
+    }
+
+    /// Skips to a quote, a backslash or a control character. Eight bytes are tested at once: a
+    /// subtraction sets the high bit of the first byte that is below the subtrahend.
+    #[inline]
+    fn skip_plain_text(&mut self) {
+        const EACH: u64 = u64::from_le_bytes([1; 8]);
+        let below = |word: u64, byte: u8| word.wrapping_sub(EACH * u64::from(byte)) & !word;
+        let equal = |word: u64, byte: u8| below(word ^ (EACH * u64::from(byte)), 1);
+        while let Some(word) = self.rest().first_chunk().copied().map(u64::from_le_bytes) {
+            let ends = (below(word, b' ') | equal(word, b'"') | equal(word, b'\\')) & (EACH << 7);
+            self.at += ends.trailing_zeros() as usize / 8;
+            if ends != 0 {
+                return;
+            }
+        }
+        self.skip_while(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
     }
 
     /// Takes one of these bytes if it is the very next.
@@ -122,7 +151,7 @@ impl<'a> Cursor<'a> {
     #[inline]
     fn peek(&mut self) -> Option<u8> {
         loop {
-            match *self.text.as_bytes().get(self.at)? {
+            match *self.text.get(self.at)? {
                 b' ' | b'\t' | b'\n' | b'\r' => self.at += 1,
                 byte => return Some(byte),
             }
@@ -147,19 +176,21 @@ impl<'a> Cursor<'a> {
     }
 
     /// A member's name and its colon.
-    fn name(&mut self) -> Option<&'a str> {
+    #[inline]
+    fn name(&mut self) -> Option<Range<usize>> {
         let name = self.string()?;
         self.expect(b':').map(|()| name)
     }
 
-    fn string(&mut self) -> Option<&'a str> {
+    #[inline]
+    fn string(&mut self) -> Option<Range<usize>> {
         self.expect(b'"')?;
         let start = self.at - 1;
         loop {
-            self.skip_while(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
+            self.skip_plain_text();
             match self.rest() {
                 [b'\\', escaped @ ..] => self.at += 1 + escape(escaped)?.1,
-                _ => return self.skip_one_of(b"\"").then(|| &self.text[start..self.at]),
+                _ => return self.skip_one_of(b"\"").then_some(start..self.at),
             }
         }
     }
@@ -181,17 +212,17 @@ impl<'a> Cursor<'a> {
     }
 
     /// Most values are strings or numbers, and take a short way.
-    fn value(&mut self) -> Option<&'a str> {
+    fn value(&mut self) -> Option<Range<usize>> {
         match (self.peek()?, self.at) {
             (b'"', _) => self.string(),
-            (b'0'..=b'9', start) => self.number().map(|()| &self.text[start..self.at]),
+            (b'0'..=b'9', start) => self.number().map(|()| start..self.at),
             _ => self.any_value(),
         }
     }
 
     /// Doesn't recurse, so no depth of nesting overflows the stack.
     #[inline(never)]
-    fn any_value(&mut self) -> Option<&'a str> {
+    fn any_value(&mut self) -> Option<Range<usize>> {
         let start = self.at;
         let mut closers = Vec::new();
         loop {
@@ -218,7 +249,7 @@ impl<'a> Cursor<'a> {
             }
             while closers.pop_if(|closer| self.takes(*closer)).is_some() {}
             if closers.is_empty() {
-                return Some(&self.text[start..self.at]);
+                return Some(start..self.at);
             }
             self.expect(b',')?;
         }

@@ -34,6 +34,11 @@ pub fn is_several_objects(line: &[u8]) -> bool {
     count > 1
 }
 
+/// The error for a line whose byte in this column, from 1, isn't UTF-8.
+pub fn not_utf8(column: usize) -> String {
+    format!("the line isn't UTF-8 (column {column}); {CONVERT}")
+}
+
 /// The parser's error, without the line's number, which the caller adds.
 pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
     let text = error.to_string();
@@ -48,9 +53,7 @@ pub fn explain(error: &serde_json::Error, line: &[u8]) -> String {
             let what = what.replace("EOF while parsing", "the line ends within");
             format!("malformed JSON: {what}; `jq -c .` writes each value on one line")
         }
-        _ if what == "invalid unicode code point" => {
-            format!("the line isn't UTF-8 (column {column}); {CONVERT}")
-        }
+        _ if what == "invalid unicode code point" => not_utf8(column),
         _ if what == "trailing characters" && matches!(rest.first(), Some(b'{' | b'[')) => {
             format!(
                 "malformed JSON: a second value at column {column}; `jq -c .` writes each value on \

@@ -1,31 +1,26 @@
-//! Extracts values from a line of JSON by pointer, each as its JSON text. It validates the whole
-//! line in one pass and keeps nothing else. Building a tree would cost more than all other work on
-//! a line, and even a map of raw values makes this step about 40% slower.
+//! Extracts values from a line of JSON by pointer, each as its JSON text. The filters' scanner
+//! checks the whole line in one pass and builds nothing. `serde_json` only says why a line is bad.
 
 use super::malformed;
-use dlog_core::filter;
-use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
+use dlog_core::filter::{self, json_text};
+use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 
-/// A parsed JSON pointer (RFC 6901). It has no tokens if it refers to the whole document.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A parsed JSON pointer (RFC 6901).
+#[derive(Clone, Debug)]
 pub struct Pointer {
     text: String,
-    tokens: Vec<String>,
+    /// `None` for the whole document.
+    path: Option<filter::Pointer>,
 }
 
 impl Pointer {
     pub fn new(text: &str) -> Result<Pointer, String> {
         let invalid = |why| format!("{text:?} is not like /tailnum or /plane/tailnum: {why}");
-        let tokens = if text.is_empty() {
-            Vec::new()
-        } else {
-            filter::Pointer::new(text).map_err(invalid)?.names()
-        };
-        Ok(Pointer { text: text.to_string(), tokens })
+        let path = (!text.is_empty()).then(|| filter::Pointer::new(text).map_err(invalid));
+        Ok(Pointer { text: text.to_string(), path: path.transpose()? })
     }
 }
 
@@ -43,155 +38,40 @@ pub fn pick<'l>(
     line: &'l [u8],
     pointers: [Option<&Pointer>; 2],
 ) -> Result<[Option<&'l str>; 2], String> {
+    let paths = pointers.map(|pointer| pointer?.path.as_ref());
+    let places = match filter::Pointer::find_both(paths, line) {
+        Some(places) => places,
+        None => check_scalar(line).map(|()| [None, None])?,
+    };
     let mut found = [None; 2];
-    let wanted = pointers.map(|pointer| pointer.map(|pointer| &pointer.tokens[..]));
-    let mut deserializer = serde_json::Deserializer::from_slice(line);
-    let result = Node { wanted, found: &mut found }.deserialize(&mut deserializer);
-    result.and_then(|()| deserializer.end()).map_err(|error| malformed::explain(&error, line))?;
+    for ((pointer, place), found) in pointers.into_iter().zip(places).zip(&mut found) {
+        *found = match pointer {
+            Some(Pointer { path: None, .. }) => Some(text_at(line, 0..line.len())?.trim_ascii()),
+            _ => place.map(|place| text_at(line, place)).transpose()?,
+        };
+    }
     Ok(found)
 }
 
-/// The content of a JSON string, borrowed unless it has escapes.
+/// Says what is wrong with a line that the scanner has refused, unless it is a single value.
+fn check_scalar(line: &[u8]) -> Result<(), String> {
+    serde_json::from_slice::<IgnoredAny>(line).map_err(|error| malformed::explain(&error, line))?;
+    text_at(line, 0..line.len()).map(drop)
+}
+
+fn text_at(line: &[u8], place: Range<usize>) -> Result<&str, String> {
+    let start = place.start;
+    str::from_utf8(&line[place])
+        .map_err(|error| malformed::not_utf8(start + error.valid_up_to() + 1))
+}
+
+/// The content of a string that [`pick`] has found, borrowed unless it has escapes.
 ///
 /// # Errors
-/// If it is not a valid string.
+/// If it has half a surrogate pair.
 pub fn unquote(json: &str) -> Result<Cow<'_, str>, String> {
-    serde_json::from_str(json)
-        .map(|Text(text)| text)
-        .map_err(|error| malformed::explain(&error, json.as_bytes()))
-}
-
-/// The rest of each pointer's path, if it leads through a value.
-type Wanted<'a> = [Option<&'a [String]>; 2];
-
-/// A value in the document that is on the path of some pointer.
-struct Node<'w, 'f, 'de> {
-    wanted: Wanted<'w>,
-    found: &'f mut [Option<&'de str>; 2],
-}
-
-impl<'de> DeserializeSeed<'de> for Node<'_, '_, 'de> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(mut self, deserializer: D) -> Result<(), D::Error> {
-        if self.wanted.iter().flatten().all(|path| !path.is_empty()) {
-            return deserializer.deserialize_any(self);
-        }
-        let json = <&RawValue>::deserialize(deserializer)?.get();
-        for (path, found) in self.wanted.iter_mut().zip(self.found.iter_mut()) {
-            if path.take_if(|path| path.is_empty()).is_some() {
-                *found = Some(json);
-            }
-        }
-        if self.wanted == [None; 2] {
-            return Ok(());
-        }
-        // The other pointer continues below this value.
-        self.deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(D::Error::custom)
-    }
-}
-
-/// An array index by RFC 6901: digits without a leading zero.
-fn array_index(token: &str) -> Option<usize> {
-    if token.starts_with('+') || (token.starts_with('0') && token.len() > 1) {
-        None
-    } else {
-        token.parse().ok()
-    }
-}
-
-impl<'w, 'de> Node<'w, '_, 'de> {
-    /// The child with this name, if a pointer leads to it or through it.
-    fn child(&mut self, is_named: impl Fn(&str) -> bool) -> Option<Node<'w, '_, 'de>> {
-        let wanted = self.wanted.map(|path| {
-            let (name, rest) = path?.split_first()?;
-            is_named(name).then_some(rest)
-        });
-        let own = wanted.iter().zip(self.found.iter_mut()).filter(|(path, _)| path.is_some());
-        // If a name occurs twice, the last one counts, as with every common parser.
-        own.for_each(|(_, found)| *found = None);
-        wanted.iter().any(Option::is_some).then_some(Node { wanted, found: self.found })
-    }
-}
-
-impl<'de> Visitor<'de> for Node<'_, '_, 'de> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
-        while let Some(Text(name)) = map.next_key()? {
-            match self.child(|token| token == name) {
-                Some(child) => map.next_value_seed(child)?,
-                None => _ = map.next_value::<IgnoredAny>()?,
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<(), A::Error> {
-        for index in 0usize.. {
-            let more = match self.child(|token| array_index(token) == Some(index)) {
-                Some(child) => items.next_element_seed(child)?.is_some(),
-                None => items.next_element::<IgnoredAny>()?.is_some(),
-            };
-            if !more {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_bool<E: Error>(self, _: bool) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_i64<E: Error>(self, _: i64) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_u64<E: Error>(self, _: u64) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_f64<E: Error>(self, _: f64) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_str<E: Error>(self, _: &str) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<(), E> {
-        Ok(())
-    }
-}
-
-/// A string, borrowed from the line unless it has escapes.
-struct Text<'a>(Cow<'a, str>);
-
-impl<'de> Deserialize<'de> for Text<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Text<'de>, D::Error> {
-        struct TextVisitor;
-        impl<'de> Visitor<'de> for TextVisitor {
-            type Value = Text<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("text")
-            }
-
-            fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Borrowed(text)))
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Owned(text.to_owned())))
-            }
-        }
-        deserializer.deserialize_str(TextVisitor)
-    }
+    json_text::unquote(json)
+        .ok_or_else(|| "malformed JSON: a string has half of a surrogate pair".to_owned())
 }
 
 #[cfg(test)]
@@ -225,7 +105,7 @@ mod tests {
         let both = pick(line.as_bytes(), [Some(&a), Some(&b)]).expect("JSON");
         assert_eq!(both, [Some(r#"{"i":[1,{"d": 2.50 }]}"#), Some("1")]);
         assert_eq!(unquote(r#""a\u0041\n""#).as_deref(), Ok("aA\n"));
-        assert!(unquote(r#""\ud800""#).is_err() && unquote("7").is_err());
+        assert!(unquote(r#""\ud800""#).is_err());
     }
 
     #[test]
@@ -242,6 +122,21 @@ mod tests {
         ] {
             assert!(one("/a", bad).is_err_and(|e| e.starts_with("malformed JSON")), "{bad}");
         }
+    }
+
+    #[test]
+    fn only_names_and_the_picked_values_must_be_utf8() {
+        let pointer = Pointer::new("/a").expect("a pointer");
+        let picked = |line| pick(line, [Some(&pointer), None]).map(|[value, _]| value);
+        assert_eq!(picked(b"{\"z\":\"\xfc\",\"a\":1}"), Ok(Some("1")));
+        assert_eq!(picked(b"{\"a\":\"\xfc\"}"), Err(malformed::not_utf8(7)));
+        assert_eq!(picked(b"{\"\xfc\":2,\"a\":1}"), Err(malformed::not_utf8(3)));
+    }
+
+    #[test]
+    fn a_single_value_and_pythons_floats_are_json() {
+        assert_eq!((one("/a", "7"), one("", " 7 ")), (Ok(None), Ok(Some("7"))));
+        assert_eq!(one("/a", r#"{"z":NaN,"a":1}"#), Ok(Some("1")));
     }
 
     #[test]
