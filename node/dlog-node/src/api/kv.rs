@@ -11,9 +11,9 @@ use crate::auth::{Caller, Direction, Operation};
 use crate::base::errors::invalid_argument;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
-use dlog_core::limits::MIB;
+use dlog_core::limits::{KIB, MIB};
 use dlog_core::table::{self, KeyRule, PAGE_ENTRIES_MAX};
 use dlog_core::{Offset, PartitionIndex};
 use dlog_protocol::TopicRef;
@@ -31,6 +31,8 @@ const WAIT_MS_DEFAULT: u32 = 5_000;
 const WAIT_MS_MAX: u32 = 30_000;
 const CATALOGUE_TIMEOUT: Duration = Duration::from_secs(2);
 const PAGE_BYTES_MAX: u32 = MIB as u32;
+/// The keys and values of a page share allocations of this size.
+const CHUNK_BYTES: usize = 32 * KIB;
 /// The most bytes that are read for a page without values.
 const SCANNED_BYTES_MAX: usize = 16 * MIB;
 
@@ -196,7 +198,12 @@ fn page_of(
     let limit = at_most(request.limit, PAGE_ENTRIES_MAX);
     let bytes_max = at_most(request.max_bytes, PAGE_BYTES_MAX);
     let mut page = ListKeysResponse::default();
-    let mut last = Bytes::new();
+    let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
+    let mut copy = |bytes: &[u8]| {
+        chunk.extend_from_slice(bytes);
+        chunk.split().freeze()
+    };
+    let mut last = Vec::new();
     let mut bytes = 0;
     let mut scanned = 0;
     view.scan(&request.prefix, &request.after, |key, stored| {
@@ -205,17 +212,19 @@ fn page_of(
             || (bytes > 0 && bytes + size > bytes_max)
             || scanned >= SCANNED_BYTES_MAX
         {
-            page.next = Some(last.clone());
+            page.next = Some(copy(&last));
             return Some(false);
         }
-        (last, scanned) = (Bytes::copy_from_slice(key), scanned + key.len() + stored.len());
+        key.clone_into(&mut last);
+        scanned += key.len() + stored.len();
         if rule.takes(key) {
-            let entry = KeyEntry { key: last.clone(), ..KeyEntry::decode(stored).ok()? };
-            page.entries.push(if request.values {
-                entry
+            let entry = if request.values {
+                KeyEntry::decode(copy(stored)).ok()?
             } else {
+                let entry = KeyEntry::decode(stored).ok()?;
                 KeyEntry { value: Bytes::new(), headers: Vec::new(), ..entry }
-            });
+            };
+            page.entries.push(KeyEntry { key: copy(key), ..entry });
             bytes += size;
         } else {
             page.misplaced += 1;
