@@ -30,6 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Number of partitions that move at the same time. For each, the leader sends a copy of the data
 /// to the new replica.
 pub const MOVES_AT_ONCE: usize = 8;
+/// Number of partitions that lose surplus replicas at the same time. That copies nothing, and each
+/// round of the planner looks at all partitions.
+const REMOVALS_AT_ONCE: usize = 256;
 
 /// The planner's knowledge of the nodes and of the partitions' leaders.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,7 +92,7 @@ impl Seen {
     }
 }
 
-/// The commands to propose now, of which at most [`MOVES_AT_ONCE`] are moves. The result is empty
+/// The commands to propose now, of which at most [`MOVES_AT_ONCE`] copy data. The result is empty
 /// if there is nothing to do, or if running moves must finish first. It depends only on the
 /// arguments.
 pub fn next_steps(catalogue: &Catalogue, seen: &Seen) -> Vec<CommandBody> {

@@ -4,7 +4,7 @@
 //! A partition gets its new set in one step. So on the way from one replica to three it never has
 //! two voters, with which the failure of either node would stop its writes.
 
-use super::{Led, Planner};
+use super::{Led, Planner, REMOVALS_AT_ONCE};
 use crate::catalogue::PartitionInfo;
 use crate::quorum::majority;
 use dlog_core::{NodeId, ReplicaId};
@@ -20,9 +20,10 @@ impl Planner<'_> {
                 continue;
             }
             let wanted = self.wanted(partition);
+            let may_begin = !self.must_wait(partition) || self.under_way < REMOVALS_AT_ONCE;
             let candidates = if self.is_stranded(partition) {
                 &partition.confirmed
-            } else if partition.intended.len() > wanted && !self.must_wait(partition) {
+            } else if partition.intended.len() > wanted && may_begin {
                 &partition.intended
             } else {
                 continue;

@@ -106,9 +106,9 @@ fn settle_with(catalogue: &mut Catalogue, down: &[u32], change: impl Fn(&mut See
             let outcome = apply(catalogue, step);
             assert!(!matches!(outcome, CommandOutcome::Rejected(_)), "{outcome:?}");
         }
-        assert!(
-            catalogue.partitions().filter(|info| !info.is_confirmed()).count() <= MOVES_AT_ONCE
-        );
+        let copies =
+            |info: &&PartitionInfo| info.intended.iter().any(|it| !info.confirmed.contains(it));
+        assert!(catalogue.partitions().filter(copies).count() <= MOVES_AT_ONCE);
         if let Some(voters) = crate::voters::improve(
             catalogue,
             &crate::voters::Observed { fit: seen.alive.clone(), lost: seen.away.clone() },

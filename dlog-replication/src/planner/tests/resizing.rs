@@ -72,6 +72,18 @@ fn new_replicas_form_copysets_over_all_racks_and_leaders_stay() {
 }
 
 #[test]
+fn surplus_replicas_go_in_few_rounds() {
+    let mut catalogue = founded(&["a", "b", "c"]);
+    create_topic(&mut catalogue, "a", 300, 3);
+    change(&mut catalogue, 2);
+    for left in [300 - REMOVALS_AT_ONCE, 0] {
+        step(&mut catalogue, &[]);
+        assert_eq!(catalogue.partitions().filter(|info| info.intended.len() == 3).count(), left);
+        confirm_all(&mut catalogue, |_| true);
+    }
+}
+
+#[test]
 fn a_partition_grows_in_one_step_or_not_at_all() {
     let mut catalogue = placed(&["", "", ""], &[2]);
     change(&mut catalogue, 3);

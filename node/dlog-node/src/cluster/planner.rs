@@ -22,6 +22,9 @@ use tokio::time::MissedTickBehavior;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Pause after a change. Changes often come together, and each check asks every node.
 const SETTLE: Duration = Duration::from_millis(200);
+/// A check looks at all partitions. After one that found nothing to do, the pause is at least this
+/// many times as long as it took.
+const PAUSE_PER_CHECK: u32 = 50;
 /// A node that has been unreachable for this time no longer gets the replicas that are moving to
 /// it. A restart takes less.
 const AWAY_AFTER: Duration = Duration::from_secs(60);
@@ -39,8 +42,9 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
     let mut silences = Silences::default();
     let mut bytes_due = Instant::now();
     let mut busy_at = None;
-    // The index of the last catalogue that was found settled.
+    // The index of the last catalogue that was checked, if it was settled.
     let mut settled_at = None;
+    let mut pause = SETTLE;
     while !context.is_stopping() {
         tokio::select! {
             _ = checks.tick() => {}
@@ -48,7 +52,7 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
                 if changed.is_err() {
                     return;
                 }
-                tokio::time::sleep(SETTLE).await;
+                tokio::time::sleep(pause).await;
             }
         }
         let catalogue = Arc::clone(&changes.borrow_and_update());
@@ -56,8 +60,15 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
             silences = Silences::default();
             continue;
         }
-        if settled_at == Some(catalogue.applied()) || is_settled(&catalogue) {
-            settled_at = Some(catalogue.applied());
+        if settled_at != Some(catalogue.applied()) {
+            let began = Instant::now();
+            settled_at = is_settled(&catalogue).then(|| catalogue.applied());
+            pause = match settled_at {
+                Some(_) => (began.elapsed() * PAUSE_PER_CHECK).clamp(SETTLE, CHECK_INTERVAL),
+                None => SETTLE,
+            };
+        }
+        if settled_at.is_some() {
             let was_busy = busy_at.is_some_and(|at: Instant| at.elapsed() < BYTES_INTERVAL);
             if Instant::now() < bytes_due && !was_busy {
                 continue;
