@@ -1,7 +1,6 @@
 //! DescribeLogDirs: tells how many bytes this node stores of each partition.
 
 use super::Broker;
-use dlog_core::PartitionIndex;
 use dlog_metrics::process;
 use dlog_node::auth::Permission;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -10,7 +9,7 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 };
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use kafka_protocol::protocol::StrBytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Answers for the partitions in the request, or for all on this node.
 pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
@@ -19,20 +18,17 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
     }
     let context = broker.context();
     let catalogue = context.catalogue();
+    let wanted = request.topics.as_deref().map(partitions_named);
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in context.all_replicas() {
         let Some(partition) = catalogue.partition_of_log(replica.log) else { continue };
         let Some(info) = catalogue.topic(partition.topic) else { continue };
-        if request
-            .topics
-            .as_ref()
-            .is_none_or(|wanted| names(wanted, info.name.as_str(), partition.index))
-        {
-            let bytes = replica.stored_bytes();
-            topics.entry(info.name.as_str()).or_default().push(
+        let (name, index) = (info.name.as_str(), partition.index.0 as i32);
+        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(name, index))) {
+            topics.entry(name).or_default().push(
                 DescribeLogDirsPartition::default()
-                    .with_partition_index(partition.index.0 as i32)
-                    .with_partition_size(number(bytes)),
+                    .with_partition_index(index)
+                    .with_partition_size(number(replica.stored_bytes())),
             );
         }
     }
@@ -51,11 +47,12 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
     DescribeLogDirsResponse::default().with_results(vec![result])
 }
 
-fn names(wanted: &[DescribableLogDirTopic], topic: &str, partition: PartitionIndex) -> bool {
-    let partition = partition.0 as i32;
-    wanted
-        .iter()
-        .any(|wanted| wanted.topic.as_str() == topic && wanted.partitions.contains(&partition))
+fn partitions_named(topics: &[DescribableLogDirTopic]) -> BTreeSet<(&str, i32)> {
+    let mut named = BTreeSet::new();
+    for DescribableLogDirTopic { topic, partitions, .. } in topics {
+        named.extend(partitions.iter().map(|index| (topic.as_str(), *index)));
+    }
+    named
 }
 
 fn number(bytes: u64) -> i64 {
