@@ -12,7 +12,7 @@ use dlog_core::limits::{self, KIB, MIB};
 pub const BYTES_MIN: u64 = 256 * MIB as u64;
 /// The most memory that a child process gets.
 pub const CHILD_BYTES_MAX: u64 = 512 * MIB as u64;
-/// The memory with which a shard has its whole cache.
+/// The memory with which a shard has most of its cache.
 const BYTES_PER_SHARD: usize = 512 * MIB;
 /// What a node with one shard and few partitions takes under a full load.
 const LOADED_BYTES: usize = 384 * MIB;
@@ -57,8 +57,10 @@ impl Budget {
     /// The share of each of so many shards.
     pub fn of_shard(self, shards: u16) -> ShardShare {
         let bytes = self.bytes / usize::from(shards);
+        // The pools of a small node don't shrink, so its caches leave room for them.
+        let spare = (self.bytes - BYTES_MIN as usize).max(self.bytes / 2) / usize::from(shards);
         ShardShare {
-            cache: limits::TAIL_CACHE_BYTES.min(bytes / 8),
+            cache: limits::TAIL_CACHE_BYTES.min(spare / 8),
             received: limits::SHARD_INBOX_BYTES_MAX.min(bytes / 16),
             unwritten: limits::SEGMENTS_BEHIND_BYTES_MAX.min(bytes / 16),
         }
@@ -107,14 +109,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shards_share_a_quarter_however_many_they_are() {
+    fn shards_share_less_than_a_quarter_however_many_they_are() {
         for (bytes, shards) in
             [(512 * MIB, 1), (1024 * MIB, 16), (1024 * MIB, 64), (8192 * MIB, 16)]
         {
             let ShardShare { cache, received, unwritten } =
                 Budget::new(bytes as u64).of_shard(shards);
-            assert_eq!((cache + received + unwritten) * usize::from(shards), bytes / 4);
+            let all = (cache + received + unwritten) * usize::from(shards);
+            assert_eq!(all, bytes / 4 - 32 * MIB);
         }
+        assert_eq!(Budget::new(BYTES_MIN).of_shard(1).cache, 16 * MIB);
         assert_eq!(Budget::new(u64::MAX).of_shard(64).cache, limits::TAIL_CACHE_BYTES);
         assert_eq!(Budget::new(1), Budget::new(BYTES_MIN));
     }
