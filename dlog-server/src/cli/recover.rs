@@ -11,6 +11,7 @@ use directory::Directory;
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::out;
 use dlog_recovery::{Choices, GAP_DEFAULT, GAP_MAX, Plan, Report};
 use dlog_tools::confirm;
 use show::Outcome;
@@ -67,6 +68,7 @@ pub fn run(args: RecoverArgs) -> anyhow::Result<Exit> {
     if !(args.confirm.yes || args.dry_run || args.cancel) {
         confirm::check_terminal("recover", "dlog recover --data-dir DIR --accept-loss --yes")?;
     }
+    out::outlive_reader();
     runtime::run(async {
         let directory = Directory::open(&args.data_dir, args.journal_dir.as_slice())
             .with_context(|| format!("can't recover {}", args.data_dir.display()))?;

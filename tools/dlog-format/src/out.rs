@@ -6,12 +6,14 @@ use dlog_core::text::{escape_json, escape_lines};
 use std::cell::RefCell;
 use std::io::{self, IsTerminal, Write};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 
 /// Bytes of rows that are collected for one system call.
 const BUFFER_BYTES: usize = 64 << 10;
 
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+static OUTLIVES_READER: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     static BUFFER: RefCell<Buffer> = RefCell::default();
@@ -33,21 +35,24 @@ pub struct Closed;
 /// Converts the result of a write to standard output.
 ///
 /// # Errors
-/// [`Closed`] for a closed pipe, or else the I/O error.
-pub fn check<T>(result: io::Result<T>) -> anyhow::Result<T> {
+/// [`Closed`] for a closed pipe, except after [`outlive_reader`]; or else the I/O error.
+pub fn check<T: Default>(result: io::Result<T>) -> anyhow::Result<T> {
     match result {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Closed.into()),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+            if OUTLIVES_READER.load(Ordering::Relaxed) {
+                Ok(T::default())
+            } else {
+                Err(Closed.into())
+            }
+        }
         result => result.context("can't write to standard output"),
     }
 }
 
-/// For output beside work that must not end with its reader: exit code 0 would say that the work is
-/// done.
-///
-/// # Errors
-/// Any but [`Closed`].
-pub fn unless_closed(printed: anyhow::Result<()>) -> anyhow::Result<()> {
-    printed.or_else(|error| if error.is::<Closed>() { Ok(()) } else { Err(error) })
+/// From now on, output for a closed pipe is dropped. A command that changes something must not end
+/// with its reader, since exit code 0 would say that its work is done.
+pub fn outlive_reader() {
+    OUTLIVES_READER.store(true, Ordering::Relaxed);
 }
 
 /// Prints text for humans on standard output.

@@ -122,6 +122,8 @@ pub fn run(args: &ApplyArgs) -> anyhow::Result<Exit> {
     let dry_run = text::command("dlog apply", &[path.to_string_lossy()], "--dry-run");
     let applying = apply(args, &declared, &dry_run);
     if args.dry_run {
+        // Its exit code says whether the cluster has drifted.
+        out::outlive_reader();
         return runtime::run_until_interrupted(applying);
     }
     runtime::run_change(&format!("`{dry_run}`"), applying)
@@ -215,7 +217,7 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
     let Plan { differences, errors } = Plan::new(&confirmed, declared, args).await?;
     if args.dry_run {
         let lines = differences.iter().flat_map(Difference::lines).map(|line| line + "\n");
-        out::unless_closed(out::print(&String::from_iter(lines)))?;
+        out::print(&String::from_iter(lines))?;
     }
     if !errors.is_empty() {
         errors.iter().for_each(|error| out::note(problem::text(error)));
@@ -226,7 +228,7 @@ async fn apply(args: &ApplyArgs, declared: &Declared, dry_run: &str) -> anyhow::
     if args.exact {
         undeclared = exact::undeclared(&confirmed, declared).await?;
         let lines = undeclared.iter().map(|line| format!("{line}\n"));
-        out::unless_closed(out::print(&String::from_iter(lines)))?;
+        out::print(&String::from_iter(lines))?;
     }
     if differences.is_empty() && undeclared.is_empty() {
         out::note(format!(

@@ -291,7 +291,7 @@ pub fn run(args: ConsumeArgs) -> anyhow::Result<Exit> {
         let mut decoder = schemas
             .zip(filter)
             .map(|(schemas, filter)| Decoder::new(&args.decode, schemas, file, &filter));
-        let outlet = out::check(Outlet::stdout())?;
+        let outlet = Outlet::stdout().context("can't write to standard output")?;
         let mut printer = Printer::new(format, selection, outlet, args.count.unwrap_or(u64::MAX));
         printer.hints_at_decoding = !args.decode.decode && !args.no_values && !has_doubted;
         let result = printer.print_all(&mut consumer, decoder.as_mut(), &stop).await;

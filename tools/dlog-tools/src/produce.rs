@@ -374,6 +374,7 @@ impl ProduceArgs {
 /// Only usage errors. All other errors are printed here, with the report.
 pub fn run(args: ProduceArgs) -> anyhow::Result<Exit> {
     args.check()?;
+    out::outlive_reader();
     let encryption = args.encrypt.read(args.compression)?;
     let registry = args.encode.registry(args.format == InputFormat::Json, &args.client)?;
     let (input, size) = match Files::open(&args.files, &args.piped()) {
@@ -457,7 +458,7 @@ fn end(
         return Ok(transaction.exit(exit));
     }
     if args.output.is_json() {
-        match out::unless_closed(out::json(&report)) {
+        match out::json(&report) {
             Err(error) => {
                 out::note(format!("error: {error:#}; the report follows here instead:"));
                 exit = if exit == Exit::Done { Exit::Failed } else { exit };

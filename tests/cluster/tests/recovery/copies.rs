@@ -6,7 +6,7 @@ use super::{
 };
 use crate::gaps::run;
 use crate::transactions::Writer;
-use dlog_cluster_tests::{Cluster, Turn, Verb, wait};
+use dlog_cluster_tests::{Cluster, Turn, Verb, verb, wait};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -66,6 +66,23 @@ fn equal_replicas_all_stay_and_mend_each_other() {
     });
     cluster.nodes[2].kill();
     assert_eq!(values(&cluster, "t"), ["old-record", "last", "after"]);
+}
+
+#[test]
+fn a_recovery_is_done_though_nobody_reads_its_plan() {
+    let turn = Turn::take("recover-closed-pipe");
+    let mut cluster = Cluster::start(&turn, 3);
+    cluster.create_topic("t", 1, &[]);
+    cluster.dlog(["produce", "t", "--acks", "all"]).stdin("kept").ok();
+    kill_at_once(&mut cluster);
+    let (_, closed) = std::io::pipe().expect("a pipe");
+    let mut command = verb::command("");
+    command.args(["recover", "--accept-loss", "--yes", "--data-dir"]).arg(cluster.data_dir(0));
+    let ended = command.stdout(closed).output().expect("it runs");
+    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    start(&mut cluster, &[0]);
+    put(&cluster, "t", "after");
+    assert_eq!(values(&cluster, "t"), ["kept", "after"]);
 }
 
 #[test]

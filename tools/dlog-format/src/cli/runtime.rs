@@ -45,11 +45,12 @@ pub fn run_until_interrupted(
 }
 
 /// Does what [`run_until_interrupted`] does, for a command that changes something. At Ctrl-C it
-/// says that the outcome is unknown, and which command shows it.
+/// says that the outcome is unknown, and which command shows it. A closed pipe doesn't end it.
 pub fn run_change(
     check_command: &str,
     command: impl Future<Output = anyhow::Result<Exit>>,
 ) -> anyhow::Result<Exit> {
+    out::outlive_reader();
     let note =
         format!("interrupted; the change may still have been applied: check with {check_command}");
     cancel_at_interrupt(Box::pin(command), Some(note))

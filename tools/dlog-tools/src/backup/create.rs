@@ -95,6 +95,7 @@ struct Results {
 }
 
 pub async fn backup(args: BackupArgs) -> anyhow::Result<Exit> {
+    out::outlive_reader();
     let source = Source::connect(&args).await?;
     let cluster_id = source.client.cluster_id().map(|id| id.to_string()).unwrap_or_default();
     let archive = Archive::for_backup(&args.dir, &cluster_id)?;

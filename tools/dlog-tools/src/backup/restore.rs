@@ -92,6 +92,7 @@ pub fn run(args: RestoreArgs) -> anyhow::Result<Exit> {
             "--as renames one topic: give --topic once, and run the command for each topic",
         ));
     }
+    out::outlive_reader();
     if args.check {
         runtime::run_local(false, move |_| check::check(&args))
     } else {

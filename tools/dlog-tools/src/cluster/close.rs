@@ -26,7 +26,7 @@ pub struct CloseArgs {
 pub async fn close(args: CloseArgs) -> anyhow::Result<Exit> {
     let all = access::describe(&args.change.client).await?;
     let shown = logins(&all);
-    out::unless_closed(out::print(&plan(all)))?;
+    out::print(&plan(all))?;
     let change = ChangeAccessRequest { closed: Some(true), ..ChangeAccessRequest::default() };
     if !args.confirm.yes && !args.change.dry_run {
         let security = args.change.client.connect().await?.security();

@@ -65,7 +65,7 @@ pub(super) async fn seek(args: SeekArgs, kind: Kind) -> anyhow::Result<Exit> {
     for Move { before, after, .. } in &moves {
         let was = before.map_or_else(|| "no offset".to_owned(), |offset| offset.to_string());
         let line = format!("{topic}/{}  {was} → {}", after.partition, after.offset);
-        out::unless_closed(out::line(&line))?;
+        out::line(&line)?;
     }
     let redelivered: u64 = moves.iter().map(|one| one.redelivered).sum();
     if redelivered > 0 {

@@ -190,7 +190,7 @@ impl Pipeline {
         loop {
             if self.events.is_empty()
                 && sink.is_dirty()
-                && let Err(error) = out::unless_closed(out::check(sink.flush()))
+                && let Err(error) = out::check(sink.flush())
             {
                 self.stop.cancel();
                 ended.note(0, error);
@@ -283,7 +283,7 @@ fn count(
             let printed = offsets.zip(own()).try_for_each(|(offset, Source { line, .. })| {
                 writeln!(sink.buffer(), "{partition} {offset} {line}").and_then(|()| sink.settle())
             });
-            return out::unless_closed(out::check(printed)).map_err(|error| (0, error));
+            return out::check(printed).map_err(|error| (0, error));
         }
         Err(error) => error,
     };

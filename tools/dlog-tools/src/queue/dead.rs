@@ -126,6 +126,7 @@ async fn change(args: &DeadArgs, goal: Goal, overwrites: bool, asks: bool) -> an
         }
     }
     let change = Change { plan: plan.as_ref(), ..change };
+    out::outlive_reader();
     let mut interrupts = runtime::Interrupts::listen()?;
     let mut report = Report::default();
     // The first signal lets the letters that are on their way be settled.
