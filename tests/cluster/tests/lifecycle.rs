@@ -210,11 +210,12 @@ fn live(seed: u64, rounds: usize) {
     let mut steps = Vec::from_iter((0..rounds).flat_map(|_| round(&mut order)));
     // Whatever the order was, a comparison reads from the store.
     steps.push(("tier-drop", tiering::wait_for_a_drop));
-    // The loss of the store comes last, because it takes most records along.
+    // The loss of the store comes late, because it takes most records along.
     let last: &[(&str, Action)] = &[
         ("jobs", jobs::work),
         ("schemas", schemas::write_and_decode),
         ("tier-reset", tiering::lose_the_store),
+        ("limits", topics::create_too_many_partitions),
     ];
     for few in steps.chunks(COMPARE_EVERY).chain([last]) {
         few.iter().for_each(|&(name, action)| act(&mut life, name, action));
