@@ -43,7 +43,7 @@ else
     optimised_rocksdb=$(scripts/build/rocksdb.sh --full)
     ROCKSDB_LIB_DIR=$optimised_rocksdb cargo build --locked --profile "$profile" -p dlog-server --bin dlog
 fi
-if [[ $suite = schemas || $suite = sql ]]; then make --no-print-directory sql-dist; fi
+if [[ $suite =~ ^(schemas|sql|growth)$ ]]; then make --no-print-directory sql-dist; fi
 export DLOG_BIN=${DLOG_BIN:-$target/$profile/dlog} PATH=$target/dist:$PATH
 
 case $suite in

@@ -119,6 +119,7 @@ def topics(w):
         overviews(w)
         for line in ["topic list", "kv list", "apply topics.toml --dry-run", "apply --export"]:
             w.all.command(line)
+        w.one.command("sql 'SELECT count(*) FROM t'")
         w.all.http("GET topics?fresh&limit=50")
         w.all.grpc("Admin.ListTopics")
         w.all.grpc("Admin.ListPartitions")
@@ -148,6 +149,7 @@ def partitions(w):
         w.all.command("group seek g{round} --topic t --to earliest --yes")
         w.all.command("queue describe q")
         w.all.command("queue take q")
+        w.all.command("sql 'SELECT count(*) FROM t'")
         w.one.command("partition describe t/0")
         write_and_read(w)
         for path in ["topics/t", "topics/t/offsets", "topics/t/partitions?fresh&limit=50", "groups/g{round}"]:

@@ -29,6 +29,8 @@ def records(w):
         for flags in ["", " -f json", " --where /kind=7"]:
             w.all.command(f"consume t{flags}")
         w.all.grpc("Log.Consume", "all", topic=named("t"))
+        w.all.command("sql 'SELECT kind, count(*) FROM t GROUP BY kind'")
+        w.one.command("sql 'SELECT * FROM t LIMIT 1'")
 
     yield one_round
     w.quiet.command("topic create copy sealed")
