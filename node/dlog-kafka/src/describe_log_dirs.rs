@@ -23,7 +23,8 @@ pub fn answer(broker: &Broker, request: DescribeLogDirsRequest) -> DescribeLogDi
     for replica in context.all_replicas() {
         let Some(partition) = catalogue.partition_of_log(replica.log) else { continue };
         let Some(info) = catalogue.topic(partition.topic) else { continue };
-        let (name, index) = (info.name.as_str(), partition.index.0 as i32);
+        let name = info.name.as_str();
+        let index = partition.index.0 as i32;
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(name, index))) {
             topics.entry(name).or_default().push(
                 DescribeLogDirsPartition::default()

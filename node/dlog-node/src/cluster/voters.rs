@@ -2,6 +2,7 @@
 //! replaces a voter that has been lost for long by one that is in sync.
 
 use super::registration::command;
+use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Status};
 use dlog_core::{LogId, NodeId};
@@ -61,13 +62,10 @@ pub async fn keep_healthy(context: Arc<NodeContext>) {
 
 /// Group 0's replica here, if it leads.
 fn led_here(context: &NodeContext) -> Option<Status> {
-    context.shards.iter().find_map(|shard| {
-        let statuses = shard.status.lock().expect("no holder panics");
-        let leads = |status: &&Status| {
-            status.log == LogId::GROUP_ZERO && status.progress.role == Role::Leader
-        };
-        statuses.values().find(leads).cloned()
-    })
+    let replica = context.replicas.get(LogId::GROUP_ZERO)?.replica;
+    let shard = &context.shards[shard_of(replica, context.shards.len())];
+    let statuses = shard.status.lock().expect("no holder panics");
+    statuses.get(&replica).filter(|status| status.progress.role == Role::Leader).cloned()
 }
 
 /// Since when each node has been out of sync, as observed by the current leader.
