@@ -3,6 +3,8 @@
 //! starting in between.
 
 mod directory;
+#[cfg(test)]
+mod replay_tests;
 mod reports;
 mod show;
 

@@ -126,9 +126,7 @@ impl Plan {
         let metadata = Candidates(
             all.iter().copied().filter(|it| it.log == Some(LogId::GROUP_ZERO.0)).collect(),
         );
-        let before = metadata
-            .best()
-            .and_then(|it| Catalogue::load(LogIndex(it.last), &it.state.as_ref()?.0).ok());
+        let before = metadata.best().and_then(ReplicaReport::catalogue);
         let before =
             before.filter(|catalogue| catalogue.cluster().is_some()).ok_or(Refusal::NoCatalogue)?;
         refusal::check_survivors(&reports, &before)?;

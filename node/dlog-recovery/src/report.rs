@@ -10,6 +10,7 @@ use bytes::Bytes;
 use dlog_consensus::Membership;
 use dlog_core::write::LogPoint;
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, Offset, ReplicaId, Term};
+use dlog_replication::Catalogue;
 use std::collections::{BTreeMap, BTreeSet};
 
 const HEADER: &str = concat!("dlog recovery report ", env!("CARGO_PKG_VERSION"), "\n");
@@ -108,6 +109,11 @@ impl Report {
 impl ReplicaReport {
     pub fn id(&self) -> ReplicaId {
         ReplicaId(self.replica)
+    }
+
+    /// The catalogue after the last entry of a replica of group 0, if that could be read.
+    pub fn catalogue(&self) -> Option<Catalogue> {
+        Catalogue::load(LogIndex(self.last), &self.state.as_ref()?.0).ok()
     }
 
     pub(crate) fn is_usable(&self) -> bool {
