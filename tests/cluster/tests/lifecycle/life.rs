@@ -302,7 +302,7 @@ pub fn start_cluster(
         // With three shards, a node has two streams of appends to each peer.
         flags: vec![
             format!("--rack=n{number}"),
-            "--memory=1GiB".to_owned(),
+            "--memory=512MiB".to_owned(),
             format!("--shards={}", if number == 2 { 3 } else { 1 }),
         ],
         ..NodeOptions::new(dir, &format!("n{number}"))

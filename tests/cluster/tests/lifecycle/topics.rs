@@ -64,8 +64,8 @@ pub fn some_where(life: &mut Life, fits: fn(&Topic) -> bool) -> Topic {
 /// Whatever the nodes have been through, they refuse what their memory can't hold.
 pub fn create_too_many_partitions(life: &mut Life) {
     life.start_all();
-    let refused = life.admin("topic create huge --partitions 10000 --replicas 3").run();
-    refused.expect_code(11).expect_says(&["1.0 GiB of memory"]);
+    let refused = life.admin("topic create huge --partitions 10000 --replicas 3 --dry-run").run();
+    refused.expect_code(11).expect_says(&["512.0 MiB of memory"]);
 }
 
 pub fn grow(life: &mut Life) {
