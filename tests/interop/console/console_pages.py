@@ -426,7 +426,7 @@ class OneNode(InBrowser):
         browser.expect("Found 5 in all 11 records")
         typed = browser.run("return [...document.querySelectorAll('[name=where]')].map(field => field.value)")
         self.assertEqual(typed, ["key=car-1", ""])
-        browser.open(f"{page}?key=car-9&header=dlog-envelope:wr")
+        browser.open(f"{page}?where=key%3Dcar-9&where=header.dlog-envelope%5E%3Dwr")
         browser.expect("Found 1 in all 11 records")
         self.assertEqual([line for line in browser.log() if "400 (Bad Request)" not in line], [])
 

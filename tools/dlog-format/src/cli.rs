@@ -3,7 +3,6 @@
 pub mod args;
 pub mod keys;
 pub mod local_node;
-mod log_filter;
 pub mod login_file;
 pub mod runtime;
 pub mod signals;

@@ -4,7 +4,7 @@ import { ROWS, ask, hasRole, list, may, mayInGroup, segment } from "./api.js";
 import { deleteGroup } from "./deletion.js";
 import { h } from "./dom.js";
 import { age, count, offsetText, visible, word } from "./format.js";
-import { button, command, empty, figure, finder, heading, pager, queueLink, sought, state, table, topicLink } from "./parts.js";
+import { button, command, empty, figure, finder, heading, pager, queueLink, state, table, topicLink } from "./parts.js";
 import { chart, plotColumn } from "./plot.js";
 import { seek } from "./seek.js";
 import { topicHead } from "./topics.js";
@@ -37,7 +37,7 @@ function groupTable(rows) {
 }
 
 export function groups(query) {
-  const [{ after, sort = "name" }, contains] = [query, sought(query)];
+  const { after, sort = "name", contains } = query;
   const none = () => (contains ? empty(`No group has “${contains}” in its name`) : noGroup("Nobody reads as a group yet", "TOPIC"));
   return {
     title: "Groups",

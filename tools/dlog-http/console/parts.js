@@ -54,9 +54,6 @@ export function choice(label, chosen, options, change) {
 export const field = (label, name, more = {}, kind = "") =>
   h(`label.grows.${kind}`, {}, label, h("input", { name, autocomplete: "off", spellcheck: "false", ...more }));
 
-// The part of a name that a list is searched for. Links from version 0.2 have `prefix`.
-export const sought = (query) => query.contains ?? query.prefix;
-
 let typing;
 
 // The fields above a list.
@@ -64,10 +61,10 @@ export function finder(what, query, orders) {
   const go = (changes) => location.replace(here({ ...changes, after: "", skip: 0 }));
   const oninput = ({ target }) => {
     clearTimeout(typing);
-    typing = setTimeout(() => target.isConnected && go({ contains: target.value.trim(), prefix: "" }), 200);
+    typing = setTimeout(() => target.isConnected && go({ contains: target.value.trim() }), 200);
   };
   return h("div.bar", {},
-    field(`Find a ${what}`, "contains", { type: "search", value: sought(query), placeholder: "Any part of its name", oninput }),
+    field(`Find a ${what}`, "contains", { type: "search", value: query.contains, placeholder: "Any part of its name", oninput }),
     orders && choice("Sorted by", query.sort, orders.map((order) => [order]), (sort) => go({ sort })));
 }
 

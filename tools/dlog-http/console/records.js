@@ -8,7 +8,7 @@ import { h, redraw, refresh, tell } from "./dom.js";
 import { count, moment, some, visible, zone } from "./format.js";
 import { button, choice, empty, here, prose } from "./parts.js";
 import { ROW_BYTES, row, toggle } from "./record.js";
-import { conditions, searchFields, searchHelp, searchOf } from "./search.js";
+import { searchFields, searchHelp, searchOf } from "./search.js";
 import { isOffset, startField, startOf, startText } from "./start.js";
 import { topicHead } from "./topics.js";
 
@@ -52,7 +52,7 @@ export function records(query, topic) {
   const { from = "", contains } = query;
   const columns = columnsOf(query);
   const path = `topics/${segment(topic)}/records`;
-  const filter = { contains, where: conditions(query) };
+  const filter = { contains, where: query.where.filter(Boolean) };
   const [isSearch, isHead] = [Boolean(contains || filter.where.length), !from && !query.page];
   let isLive = isHead && Boolean(query.live), isStopped = false;
   let shown = [], partitions, countedAt, partition, last, end, refusal, typo, searched = 0, skipped = 0, warnings = [];

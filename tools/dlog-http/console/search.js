@@ -1,4 +1,4 @@
-// The search for records: its conditions in an address and in a form, and the help for them.
+// The search for records: its conditions in a form, and the help for them.
 
 import { h } from "./dom.js";
 import { button, dialog, field } from "./parts.js";
@@ -14,12 +14,6 @@ const FORMS = [
   ['/zip="10115"', "In double quotes, it matches strings only."],
 ];
 
-// The conditions of an address. Links from version 0.2 have `key` and `header` instead.
-export function conditions({ where, key, header }) {
-  const ofHeader = header && `header.${header.replace(/:$/, "").replace(":", "^=")}`;
-  return [...where, key && `key=${key}`, ofHeader].filter(Boolean);
-}
-
 // A field for each condition, and an empty one for the next.
 export const searchFields = (contains, where) => [
   field("Value has", "contains", { type: "search", value: contains }),
@@ -31,7 +25,7 @@ export function searchOf(form) {
   const inputs = [...form.querySelectorAll("[name=where]")];
   const where = inputs.map((input) => input.value).filter((text) => text.trim());
   inputs.forEach((input, at) => { input.value = where[at] ?? ""; });
-  return { contains: form.elements.contains.value, where, key: "", header: "" };
+  return { contains: form.elements.contains.value, where };
 }
 
 const examples = (forms) => h("dl.pairs.examples", {}, forms.map(([form, means]) => [h("dt", {}, h("code", {}, form)), h("dd", {}, means)]));

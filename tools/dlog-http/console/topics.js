@@ -4,7 +4,7 @@ import { ask, hasRole, known, list, may, post, refreshNodes, segment } from "./a
 import { h, redraw } from "./dom.js";
 import { bytes, count, duration, offsetText, rate, some } from "./format.js";
 import { downSince } from "./nodes.js";
-import { button, dialog, empty, field, finder, heading, nodeLink, pager, sought, state, table, topicLink } from "./parts.js";
+import { button, dialog, empty, field, finder, heading, nodeLink, pager, state, table, topicLink } from "./parts.js";
 import { chart, plotColumn } from "./plot.js";
 import { send } from "./record.js";
 
@@ -35,7 +35,7 @@ export function topicTable(rows) {
 }
 
 export function topics(query) {
-  const [{ after, sort = "name" }, contains] = [query, sought(query)];
+  const { after, sort = "name", contains } = query;
   const none = () => (contains ? empty(`No topic has “${contains}” in its name`)
     : empty(hasRole("viewer") ? "No topic yet" : "No topic that you may use", h("p.quiet", {}, "A topic is a named stream of records.")));
   return {

@@ -52,10 +52,10 @@ impl Network {
             ports: pairs.iter().map(|pair| pair.listen.port).chain([peer.port, ops.port]).collect(),
         };
         for address in initial_cluster.values() {
-            node.unless_in_use(check_host_port("an address in --initial-cluster", address))?;
+            check_host_port("an address in --initial-cluster", address)?;
         }
         for address in &join {
-            node.unless_in_use(check_host_port("an address in --join", address))?;
+            check_host_port("an address in --join", address)?;
         }
         let mut clients = Vec::new();
         let kinds = without_tls::of_listeners(args, &mut pairs, certificates.is_some())?;
@@ -123,23 +123,6 @@ impl Node<'_> {
         )
     }
 
-    /// Version 0.5 didn't make this check, so a node that has run before only warns.
-    fn unless_in_use(&self, checked: anyhow::Result<()>) -> anyhow::Result<()> {
-        match checked {
-            Err(error)
-                if self
-                    .args
-                    .data_dir
-                    .as_deref()
-                    .is_some_and(dlog_node::lifecycle::has_identity) =>
-            {
-                tracing::warn!("{error}");
-                Ok(())
-            }
-            checked => checked,
-        }
-    }
-
     fn listen_on(&self, flag: &str, address: &Address) -> anyhow::Result<ListenOn> {
         self.check_protocol(flag, address)?;
         let mut listen = ListenOn::resolve(flag, &address.to_string())?;
@@ -200,9 +183,8 @@ impl Node<'_> {
             );
             return Ok(listen.advertised());
         };
-        self.unless_in_use(
-            self.check_protocol(flag, &address).and(check_host_port(flag, &address.to_string())),
-        )?;
+        self.check_protocol(flag, &address)?;
+        check_host_port(flag, &address.to_string())?;
         if address.is_wildcard() {
             tracing::warn!(
                 "{flag} is {address}, which works only on this machine: give its name or its \

@@ -132,7 +132,6 @@ pub fn init_tracing(default: &str) {
     use std::io::IsTerminal;
     use tracing_subscriber::EnvFilter;
     let wanted = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
-    let wanted = wanted.as_deref().map(super::log_filter::with_moved_modules);
     let filter = wanted
         .and_then(|filter| EnvFilter::try_new(filter).ok())
         .unwrap_or_else(|| EnvFilter::new(default));
