@@ -38,7 +38,9 @@ AXES = {
 # Smaller times count as this one, since a thread that wakes up takes a tenth of it.
 NOISE_MS = 0.5
 # These have no work that grows with a cluster, or measure by themselves, or have a suite of their own.
-WITHOUT_SIZE = r"(dev|console|bench|cert|key|login|sql (serve|export)|id show|inspect ids|completions|version)\b|GET openapi"
+WITHOUT_SIZE = (
+    r"(dev|console|bench|cert|key|login|sql (serve|export)|id show|inspect ids|completions|version)\b|GET openapi"
+)
 
 
 def measure(axis, size, rounds):
