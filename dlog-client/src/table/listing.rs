@@ -9,9 +9,7 @@ use dlog_core::limits::MIB;
 use dlog_core::table::check_prefix;
 use dlog_core::{ErrorCode, PartitionIndex};
 use dlog_protocol::{services, v1};
-use std::cmp::Ordering;
-use std::collections::BinaryHeap;
-use std::collections::binary_heap::PeekMut;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::task::JoinSet;
@@ -42,8 +40,8 @@ pub struct Listing {
     options: ListOptions,
     /// The partitions whose next page must be read first, each with its `after`.
     due: Vec<(u32, Bytes)>,
-    /// The pages that have entries left.
-    pages: BinaryHeap<Page>,
+    /// The pages that have entries left, by the next key of each.
+    pages: BTreeMap<Bytes, Page>,
     misplaced: u64,
     /// The call for the last page of `due`, once it is made.
     reading: JoinSet<Result<v1::ListKeysResponse, Error>>,
@@ -58,33 +56,6 @@ struct Page {
     /// The `after` of the next page.
     next: Option<Bytes>,
 }
-
-impl Page {
-    fn next_key(&self) -> Option<&Bytes> {
-        self.entries.as_slice().first().map(|entry| &entry.key)
-    }
-}
-
-/// The page with the least next key is the greatest, which a heap gives first.
-impl Ord for Page {
-    fn cmp(&self, other: &Page) -> Ordering {
-        other.next_key().cmp(&self.next_key())
-    }
-}
-
-impl PartialOrd for Page {
-    fn partial_cmp(&self, other: &Page) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Page {
-    fn eq(&self, other: &Page) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for Page {}
 
 impl Table {
     /// Lists entries. Nothing is read before the first call of [`Listing::next`].
@@ -154,20 +125,17 @@ impl Listing {
             self.misplaced += u64::from(page.misplaced);
             self.keep(Page { partition, entries: page.entries.into_iter(), next: page.next });
         }
-        let Some(mut page) = self.pages.peek_mut() else { return Poll::Ready(Ok(None)) };
+        let Some((_, mut page)) = self.pages.pop_first() else { return Poll::Ready(Ok(None)) };
         let entry = Entry::new(page.partition, page.entries.next().expect("it has a next key"));
-        if page.next_key().is_none() {
-            let Page { partition, next, .. } = PeekMut::pop(page);
-            self.due.extend(next.map(|after| (partition, after)));
-        }
+        self.keep(page);
         self.options.limit = self.options.limit.map(|limit| limit - 1);
         Poll::Ready(Ok(Some(entry)))
     }
 
     /// Keeps a page for its next key, or makes the next page due.
     fn keep(&mut self, page: Page) {
-        match page.next_key() {
-            Some(_) => self.pages.push(page),
+        match page.entries.as_slice().first() {
+            Some(first) => _ = self.pages.insert(first.key.clone(), page),
             None => self.due.extend(page.next.map(|after| (page.partition, after))),
         }
     }
