@@ -249,7 +249,8 @@ if [ "$purpose" = build ] && [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ "$(uname -s)" = 
         say "$settings is yours and stays as it is. If it doesn't set ROCKSDB_LIB_DIR (scripts/build/rocksdb.sh prints it), cargo compiles RocksDB itself."
     else
         folder=$(scripts/build/rocksdb.sh)
-        wanted=$(printf '%s\n[env]\nROCKSDB_LIB_DIR = "%s"\nROCKSDB_STATIC = "1"' "$mark" "$folder")
+        # Random numbers are seeded by the kernel alone. Measuring the CPU's jitter too would slow the start of each command with TLS.
+        wanted=$(printf '%s\n' "$mark" '[env]' "ROCKSDB_LIB_DIR = \"$folder\"" 'ROCKSDB_STATIC = "1"' 'AWS_LC_SYS_NO_JITTER_ENTROPY = "1"')
         if [ "$wanted" != "$(cat "$settings" 2>/dev/null)" ]; then
             mkdir -p .cargo
             printf '%s\n' "$wanted" >"$settings"

@@ -11,6 +11,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
+# As in the settings that scripts/setup.sh writes. If they appeared later, DataFusion would be compiled again.
+export AWS_LC_SYS_NO_JITTER_ENTROPY=1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog/sql
 of_sql=(--locked --manifest-path "$cache/sources/sql/Cargo.toml" --target-dir "$cache")
