@@ -94,7 +94,7 @@ package: dist-pgo build sql-dist ## build a .deb and a tarball in target/package
 package-test: build ## run the quick cluster tests and the crash tests on target/dist/dlog
 	@scripts/test/package-test.sh
 
-release-check: build sql ## test what CI leaves out: load, old releases, packages, Helm, crates, state store, mutants (needs root)
+release-check: build sql ## test what CI leaves out: load, packages, Helm, crates, state store, mutants (needs root)
 	$(BUILD) --example man
 	@scripts/test/release-check.sh
 
@@ -141,7 +141,7 @@ fresh-machine: ## run make demo and make test in a minimal Debian (needs root)
 
 full: build sql ## run all Rust tests in their long form
 	@scripts/setup.sh --clients
-	@scripts/build/released.sh --all
+	@scripts/build/released.sh >/dev/null
 	DLOG_TEST_FULL=1 $(CARGO) test --workspace --locked -- $(addprefix --skip ,$(OPTIMISED_TESTS) long::)
 	full=$$(scripts/build/rocksdb.sh --full) && ROCKSDB_LIB_DIR=$$full \
 		$(CARGO) build --locked --release -p dlog-server --bin dlog

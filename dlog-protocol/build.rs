@@ -30,7 +30,7 @@ const FILES: [&str; 22] = [
 
 /// These are `non_exhaustive`. Any other message may gain fields too, so programs build it with
 /// `..Default::default()`.
-const EXTENSIBLE: [&str; 35] = [
+const EXTENSIBLE: [&str; 34] = [
     "NodeHistory",
     "QueueDetails",
     "LetterRange",
@@ -47,7 +47,6 @@ const EXTENSIBLE: [&str; 35] = [
     "FollowerReason",
     "JudgeRequest",
     "JudgeResponse",
-    "ConditionNotice",
     "NodeCondition",
     "PartitionDelays",
     "ListWaitingRequest",

@@ -121,19 +121,11 @@ impl Admin {
         ask!(self, "making the topic", retry, admin_client.create_topic(request))
     }
 
-    /// A summary of every topic, sorted by name.
+    /// The topics that `request` selects. The default selects all, sorted by name.
     ///
     /// # Errors
     /// `timeout`.
-    pub async fn list_topics(&self) -> Result<Vec<v1::TopicSummary>, Error> {
-        Ok(self.page_of_topics(v1::ListTopicsRequest::default()).await?.topics)
-    }
-
-    /// The topics that `request` selects. A node of version 0.1 returns all.
-    ///
-    /// # Errors
-    /// `timeout`.
-    pub async fn page_of_topics(
+    pub async fn list_topics(
         &self,
         mut request: v1::ListTopicsRequest,
     ) -> Result<v1::ListTopicsResponse, Error> {
@@ -334,37 +326,15 @@ impl Admin {
     /// `unsafe_refused` while a node runs an older version or doesn't answer; `timeout`.
     pub async fn finish_upgrade(&self, dry_run: bool) -> Result<v1::FinishUpgradeResponse, Error> {
         let request = v1::FinishUpgradeRequest { dry_run };
-        let answer = ask!(
-            self,
-            "finishing the upgrade",
-            Retry::Always,
-            admin_client.finish_upgrade(request)
-        );
-        answer.map_err(|error| match error.code() {
-            ErrorCode::Unsupported => {
-                let text =
-                    "a node runs a version that can't finish an upgrade: restart every node with \
-                     the new one first";
-                Error::rejected(ErrorCode::UnsafeRefused, text)
-            }
-            _ => error,
-        })
+        ask!(self, "finishing the upgrade", Retry::Always, admin_client.finish_upgrade(request))
     }
 
-    /// The statistics of one node, from that node itself.
+    /// The statistics of one node, from that node itself. They have the last hour of the topics and
+    /// groups that `request` names.
     ///
     /// # Errors
     /// `unknown_node`; `timeout` or `unavailable` if the node doesn't answer.
-    pub async fn node_stats(&self, name: &str) -> Result<v1::NodeStatsResponse, Error> {
-        self.node_stats_with(name, v1::NodeStatsRequest::default()).await
-    }
-
-    /// As [`Admin::node_stats`], with the last hour of statistics for the topics and groups that
-    /// `request` names.
-    ///
-    /// # Errors
-    /// As [`Admin::node_stats`].
-    pub async fn node_stats_with(
+    pub async fn node_stats(
         &self,
         name: &str,
         request: v1::NodeStatsRequest,

@@ -87,6 +87,7 @@ impl BatchStream {
             topic: Some((&TopicRef::Id(id)).into()),
             partition,
             max_wait_ms: WAIT.as_millis() as u32,
+            // Version 0.9 would fill the gaps otherwise.
             accepts_gaps: true,
             isolation: client.isolation().to_message(),
             ..v1::ConsumeRequest::default()

@@ -147,7 +147,7 @@ impl Client {
     }
 
     /// As [`Client::as_caller`], with a user's password. Its calls fail once that is changed or
-    /// deleted. The nodes need version 0.5.
+    /// deleted.
     ///
     /// # Errors
     /// As [`Client::as_caller`].

@@ -36,12 +36,6 @@ impl Error {
         Error::new(ErrorDetail::rejected(code, Stage::Client, message))
     }
 
-    /// The error for a call that a node is too old for. `lack` describes its version.
-    pub(crate) fn needs_upgrade(lack: &str) -> Error {
-        let next = "restart every node with the new one, then run `dlog cluster finish-upgrade`";
-        Error::rejected(ErrorCode::Unsupported, format!("a node runs a version {lack}: {next}"))
-    }
-
     /// The error after a deadline has passed; `last` is the error of the latest attempt.
     pub(crate) fn timeout(outcome: Outcome, what: &str, last: Option<Error>) -> Error {
         let message = match outcome {
@@ -138,14 +132,6 @@ impl Error {
     /// The same error with outcome rejected, for a request that changes nothing.
     pub(crate) fn of_read(self) -> Error {
         self.with_outcome(Outcome::Rejected)
-    }
-
-    /// Explains the answer of a node that doesn't know the call, as [`Error::needs_upgrade`].
-    pub(crate) fn of_version(self, lack: &str) -> Error {
-        if (self.code(), self.stage()) != (ErrorCode::Unsupported, Stage::Connection) {
-            return self;
-        }
-        Error::needs_upgrade(lack)
     }
 
     /// The same error with another outcome.

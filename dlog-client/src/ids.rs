@@ -5,7 +5,7 @@ use crate::client::{ATTEMPT, Client};
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::retry::{Retry, Tries, more_telling};
-use dlog_core::{ErrorCode, ErrorDetail, ErrorReason, Outcome, Stage, unique_id};
+use dlog_core::{ErrorCode, ErrorReason, Outcome, Stage, unique_id};
 use dlog_protocol::{services, v1};
 use std::collections::BTreeSet;
 use tokio::time::Instant;
@@ -88,18 +88,7 @@ impl Client {
         let answer = self.call(address, within, |connection| async move {
             services::ids_client(connection.channel).next(request).await
         });
-        match answer.await {
-            Ok(answer) => Ok(answer.ids),
-            Err(error)
-                if error.code() == ErrorCode::Unsupported && error.stage() == Stage::Connection =>
-            {
-                let message = format!(
-                    "the node at {address} is too old to give ids; upgrade it to 0.3 or later"
-                );
-                Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, message).into())
-            }
-            Err(error) => Err(error),
-        }
+        Ok(answer.await?.ids)
     }
 
     /// Learns the cluster's id, so that no ids of two clusters are mixed, and the nodes to turn to

@@ -99,7 +99,7 @@ pub mod machines {
 }
 
 #[doc(hidden)]
-pub use admin::batches::StoredBatches;
+pub use admin::batches::{Batches, StoredBatches};
 #[doc(hidden)]
 pub use admin::copying::CopyTarget;
 pub use admin::{Admin, NewTopic};

@@ -33,7 +33,6 @@ pub use crate::admin::queue_description::{
 };
 pub use worker::{Job, Worker, WorkerOptions};
 
-use crate::admin::queues::of_old_node;
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -215,7 +214,6 @@ impl Queue {
         check_settling(settlements.len(), None, "").map_err(invalid)?;
         let request = v1::SettleRequest { queue: self.name.to_string(), settlements };
         ask!(self, "settling the jobs", Retry::Always, queues_client.settle(request))
-            .map_err(of_old_node)
     }
 }
 

@@ -30,26 +30,6 @@ impl Security {
         .map_err(Error::of_read)
     }
 
-    /// The cluster's feature level, or `None` from a node before version 0.7. It needs no role.
-    /// This is for dlog's own commands.
-    #[doc(hidden)]
-    pub async fn feature_level(&self) -> Result<Option<u32>, Error> {
-        let client = &self.client;
-        let call = |connection: Connection, within: Duration| {
-            let request = client.timed_request(v1::WhoAmIRequest {}, within);
-            async move {
-                let answer =
-                    services::security_client(connection.channel).who_am_i(request).await?;
-                let header = answer.metadata().get(dlog_protocol::FEATURE_LEVEL_HEADER);
-                Ok(tonic::Response::new(header.and_then(|level| level.to_str().ok()?.parse().ok())))
-            }
-        };
-        client
-            .any_node(0, "asking for the level", client.deadline(), Retry::Always, call)
-            .await
-            .map_err(Error::of_read)
-    }
-
     /// All users, grants and tokens, and the requests that the nodes have refused.
     ///
     /// # Errors

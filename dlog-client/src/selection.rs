@@ -8,10 +8,9 @@ impl Client {
     /// This client with another selection for its consumers and group consumers. The default is
     /// every record, whole. Clones that were made before keep theirs.
     ///
-    /// The node leaves out the other records, so they don't cross the network; with a node before
-    /// version 0.3 the consumer does. Positions and committed offsets move past them. Start and end
-    /// of a read refer to all records: [`Start::Last`](crate::Start::Last) gives the matches among
-    /// the last records.
+    /// The node leaves out the other records, so they don't cross the network. Positions and
+    /// committed offsets move past them. Start and end of a read refer to all records:
+    /// [`Start::Last`](crate::Start::Last) gives the matches among the last records.
     ///
     /// ```no_run
     /// # use dlog_client::{Client, ConsumerOptions, Filter, Selection};

@@ -108,8 +108,7 @@ impl Client {
     /// # Errors
     /// `unknown_topic`; `group_in_use` while the group has a
     /// [`GroupConsumer`](crate::GroupConsumer) or members of Kafka's classic protocol;
-    /// `unsupported` until the cluster's upgrade to 0.4 is finished; `invalid_argument`,
-    /// `permission_denied`, or `timeout`.
+    /// `invalid_argument`, `permission_denied`, or `timeout`.
     pub async fn shared_consumer(
         &self,
         group: impl Into<String>,

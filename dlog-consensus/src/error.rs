@@ -151,6 +151,9 @@ pub enum Refusal {
     /// The disk doesn't answer, so this replica can't lead.
     #[error("the disk is stuck")]
     DiskStuck,
+    /// The node serves no client, so this replica shouldn't lead.
+    #[error("the node leads no partition now")]
+    Abstains,
     /// The snapshot can't be installed.
     #[error("the snapshot can't be installed: {0}")]
     Snapshot(String),

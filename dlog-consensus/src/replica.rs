@@ -408,7 +408,9 @@ impl Replica {
         // A follower's timer stops while it writes: if it won an election with frames that aren't
         // durable, the crate would panic. A replica with a stuck disk couldn't lead anyway.
         let rests = self.driver.is_writing() || self.driver.disk.stuck || self.has_given_way();
-        if self.driver.is_leader() || !rests {
+        if self.abstains() {
+            self.driver.tick_without_campaign();
+        } else if self.driver.is_leader() || !rests {
             self.driver.call(|raw| raw.tick());
         }
         let slow = self

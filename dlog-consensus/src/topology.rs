@@ -16,6 +16,9 @@ pub struct Topology {
     pub places: BTreeMap<NodeId, usize>,
     /// The same for the logs that have an order of their own.
     pub places_by_log: BTreeMap<LogId, BTreeMap<NodeId, usize>>,
+    /// Whether this node serves no client, and so should lead no log but that of the metadata. Its
+    /// replicas still vote.
+    pub abstains: bool,
 }
 
 impl Topology {

@@ -67,8 +67,6 @@ pub struct Filter {
     finders: Vec<Finder<'static>>,
     /// The conditions on JSON fields, sorted by path.
     fields: Vec<Field>,
-    /// Whether a value behind a schema registry's five bytes counts as no JSON.
-    ignores_framed: bool,
 }
 
 impl Filter {
@@ -87,7 +85,7 @@ impl Filter {
             contained.map(|condition| Finder::new(condition.operand()).into_owned()).collect();
         let mut fields = Vec::from_iter(conditions.iter().filter_map(Condition::field).cloned());
         fields.sort_by(|a, b| a.path().cmp(b.path()));
-        Ok(Filter { conditions, finders, fields, ignores_framed: false })
+        Ok(Filter { conditions, finders, fields })
     }
 
     /// A filter of conditions in their text form; see [`Condition`].
@@ -103,13 +101,6 @@ impl Filter {
                 .map(|text| text.as_ref().parse())
                 .collect::<Result<Vec<_>, _>>()?,
         )
-    }
-
-    /// The filter as version 0.4 applies it, for a node whose peers may still run that.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ignoring_framed(self) -> Filter {
-        Filter { ignores_framed: true, ..self }
     }
 
     /// The conditions, in the order in which they were given.
@@ -137,7 +128,7 @@ impl Filter {
         headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + Clone,
     ) -> bool {
         let value = value.unwrap_or_default();
-        let json = if self.ignores_framed { value } else { json_text::unframed(value) };
+        let json = json_text::unframed(value);
         self.conditions.iter().all(|condition| condition.allows(key, headers.clone()))
             && self.finders.iter().all(|finder| finder.find(value).is_some())
             && (self.fields.is_empty() || json::all_hold(&self.fields, json))

@@ -24,8 +24,8 @@ pub const BATCH_BYTES_DEFAULT: usize = MIB + 12;
 /// Greatest effective `max.batch.bytes`. Every queue, message and cache must have room for a batch
 /// of this size.
 pub const BATCH_BYTES_MAX: usize = 16 * MIB;
-/// The largest batch that nodes and clients before version 0.6 can read. Only a topic that asks for
-/// it gets larger ones ([`SizeClass`](crate::SizeClass)).
+/// The largest ordinary batch. Only a topic that asks for it gets larger ones
+/// ([`SizeClass`](crate::SizeClass)).
 pub const STANDARD_BATCH_BYTES_MAX: usize = 8 * MIB;
 
 /// The size of the smallest record in a batch: length, attributes, two deltas, key and value
@@ -217,8 +217,8 @@ const _: () = assert!(PEER_QUEUE_BYTES_MAX >= PEER_BUNDLE_BYTES_MAX + FRAME_PAYL
 
 /// The most bytes of an RPC message that aren't batches: ids, positions, framing.
 pub const GRPC_OVERHEAD_BYTES: usize = 256 * KIB;
-/// Bytes of one gRPC message, set on both sides of every connection. Before version 0.6 it was
-/// 16 MiB, so no sender may fill a message up to it: only a large batch needs the rest.
+/// Bytes of one gRPC message, set on both sides of every connection. Senders stay below 16 MiB:
+/// only a large batch needs the rest.
 pub const GRPC_MESSAGE_BYTES_MAX: usize = 20 * MIB;
 /// Bytes of one HTTP/2 data frame. Measured: with 1 MiB instead of 16 KiB, the throughput of
 /// uploads more than doubles. A larger window alone has no effect.

@@ -9,7 +9,7 @@ use crate::limits::{
 pub enum SizeClass {
     /// Every version can read it.
     Standard,
-    /// It needs version 0.6, on the nodes and in dlog's own clients.
+    /// Only a topic that asks for it has it.
     Large,
 }
 

@@ -129,8 +129,6 @@ pub struct ConsumeInput {
     pub max_wait: Duration,
     /// Whether the replica first waits until it has all records that were acked before the request.
     pub linearizable: bool,
-    /// Whether the client has said that it allows gaps between batches.
-    pub accepts_gaps: bool,
     pub isolation: Isolation,
     /// Whether the stream goes on behind the last stable offset, whatever the isolation.
     pub past_open_transactions: bool,
@@ -325,7 +323,6 @@ impl TryFrom<v1::ConsumeRequest> for ConsumeInput {
             max_bytes,
             max_wait: Duration::from_millis(u64::from(wait_ms)),
             linearizable: request.linearizable,
-            accepts_gaps: request.accepts_gaps,
             past_open_transactions: request.past_open_transactions || request.cut.is_some(),
             cut: request.cut,
             selection,

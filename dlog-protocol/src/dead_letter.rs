@@ -8,7 +8,7 @@ const NAMES: [&str; 6] = ["topic", "partition", "offset", "group", "delivery.cou
 /// name.
 const MISSING: &str = "record.missing";
 /// The end of such a letter's message. Before version 0.8, nothing else marked it.
-pub const NOT_COPIED: &str = "; its record could not be copied";
+const NOT_COPIED: &str = "; its record could not be copied";
 
 /// The header in which a leader tells the offset of the first letter that it has appended.
 pub const BASE_OFFSET_HEADER: &str = "dlog-base-offset";

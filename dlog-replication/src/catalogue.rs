@@ -48,7 +48,7 @@ use crate::command::{
     AdmitNode, AlterTopic, Command, CommandBody, CommandId, DeleteTopic, FoundCluster, SetReplicas,
 };
 use crate::level::LEVEL_OF_CERTIFICATE_USERS;
-use crate::level::{LEVEL_OF_DELETED_TOPICS, LEVEL_OF_RANDOM_PRODUCERS};
+use crate::level::past;
 use crate::node_state::NodeState;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use audit::Audit;
@@ -230,8 +230,7 @@ impl Catalogue {
             CommandBody::AddPartitions(add) => self.add_partitions(index, add, changes),
             CommandBody::AlterTopic(alter) => self.alter_topic(alter, changes),
             CommandBody::AllocateProducerIds(allocate) => {
-                let seed =
-                    if self.level >= LEVEL_OF_RANDOM_PRODUCERS { self.cluster } else { None };
+                let seed = if self.level >= past::RANDOM_PRODUCERS { self.cluster } else { None };
                 self.ids.allocate_producers(allocate, seed, changes)
             }
             CommandBody::PreferLeader(prefer) => self.topics.prefer(prefer, changes),
@@ -287,7 +286,7 @@ impl Catalogue {
         let logs = self.topics.delete(topic, changes);
         if let Some(info) = info {
             self.note_deletion(&info, changes);
-            if info.was_tiered && self.level >= LEVEL_OF_DELETED_TOPICS {
+            if info.was_tiered && self.level >= past::DELETED_TOPICS {
                 self.deleted_tiered.insert(index, &info, &logs, changes);
             }
         }
@@ -317,7 +316,7 @@ impl Catalogue {
 
     fn raise_level(&mut self, level: u32, changes: &mut Changes) {
         if level > self.level {
-            if (self.level + 1..=level).contains(&LEVEL_OF_DELETED_TOPICS)
+            if (self.level + 1..=level).contains(&past::DELETED_TOPICS)
                 && self.ids.next_log() > LogId(1)
             {
                 self.deleted_tiered.first_log = self.ids.next_log();

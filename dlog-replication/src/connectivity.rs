@@ -27,8 +27,7 @@ pub struct PeerState {
     pub is_behind: bool,
     /// Those of `reaches` that lead partitions.
     pub leaders: BTreeSet<NodeId>,
-    /// `None` from version 0.8.
-    pub checks: Option<Checks>,
+    pub checks: Checks,
 }
 
 /// What a node has found out about itself.

@@ -12,6 +12,8 @@ mod racks;
 mod topics;
 
 use crate::catalogue::{Catalogue, NodeInfo};
+use crate::level::LEVEL_BEFORE;
+use crate::migration::{self, Obstacle};
 use crate::quorum::majority;
 use dlog_core::limits::voter_count;
 use dlog_core::text;
@@ -205,6 +207,7 @@ pub fn health(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>) -> 
     let leaders = leaders(reports);
     let group_zero = leaders.get(&LogId::GROUP_ZERO);
     let mut reasons = Reasons::default();
+    check_migration(catalogue, reports, &mut reasons);
     let mut nodes = Vec::new();
     for info in catalogue.nodes() {
         let report = reports.get(&info.node).filter(|report| report.alive);
@@ -232,6 +235,30 @@ pub fn health(catalogue: &Catalogue, reports: &BTreeMap<NodeId, NodeReport>) -> 
     warnings.extend(topics::inactive_settings(catalogue));
     warnings.extend(topics::single_replica(catalogue));
     Health { reasons: reasons.finish(), warnings, nodes, partitions }
+}
+
+/// It comes first, since it explains why no partition has a leader.
+fn check_migration(
+    catalogue: &Catalogue,
+    reports: &BTreeMap<NodeId, NodeReport>,
+    reasons: &mut Reasons,
+) {
+    if !catalogue.needs_migration() {
+        return;
+    }
+    let levels = reports.iter().map(|(node, report)| (*node, report.alive.then_some(report.level)));
+    let Obstacle { detail, next } = match migration::check(catalogue, &levels.collect()) {
+        Err(obstacle) => obstacle,
+        Ok(()) => Obstacle {
+            detail: "nothing is in the way".to_owned(),
+            next: "wait a moment: dlog cluster health --wait".to_owned(),
+        },
+    };
+    let detail = format!(
+        "nodes of this version serve no client until the cluster is at feature level \
+         {LEVEL_BEFORE}; {detail}"
+    );
+    reasons.add(Reason::new("migration_waiting", "cluster", detail, next));
 }
 
 fn role(node: NodeId, group_zero: Option<&Leadership<'_>>) -> NodeRole {
@@ -382,7 +409,7 @@ fn warnings(
         ));
     }
     let newest = reports.values().map(|report| report.level).max().unwrap_or_default();
-    if !nodes.is_empty() && newest > catalogue.level() {
+    if !nodes.is_empty() && newest > catalogue.level() && !catalogue.needs_migration() {
         let detail = "a rollback to the previous version is still possible, and features that need \
                       new formats are refused";
         let next = "once every node runs the new version and you don't plan to roll back: dlog \

@@ -26,6 +26,7 @@ pub mod leadership;
 pub mod level;
 pub mod links;
 pub mod local_replicas;
+pub mod migration;
 pub mod node_state;
 pub mod outcome;
 pub mod peers;

@@ -24,10 +24,10 @@ pub struct PeerIdentity {
     pub directory: DirectoryId,
     /// Its start.
     pub boot: Boot,
-    /// The starts before it. Empty from an older version of dlog; then this isn't checked.
+    /// The starts before it.
     pub earlier: EarlierBoots,
     /// The last journal group that this start recovered for each of its shards. It doesn't change
-    /// during a boot. Empty from an older version of dlog; then it isn't checked.
+    /// during a boot.
     pub recovered: BTreeMap<ShardId, GroupNumber>,
 }
 

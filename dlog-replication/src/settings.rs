@@ -17,7 +17,6 @@ mod values;
 pub use batches::{COMPRESSION, MAX_BATCH_BYTES};
 pub use policy::CleanupPolicy;
 pub use stored::TopicSettings;
-pub(crate) use stored::level_of;
 pub use table::{SETTINGS, Setting};
 pub(crate) use values::EMPTY_LIST;
 pub use values::Values;
@@ -69,13 +68,6 @@ pub enum SettingError {
     /// The value asks for a guarantee that dlog doesn't give.
     #[error("{key} can't be {value}: {why}")]
     Guarantee { key: &'static str, value: String, why: String },
-    /// Nodes of the older version couldn't store the value.
-    #[error(
-        "{key} can't be {} yet: older versions don't support that, and the upgrade isn't finished; \
-         once every node has the new version, run `dlog cluster finish-upgrade`",
-        shown(value)
-    )]
-    Level { key: String, value: String },
 }
 
 impl TopicSettings {
@@ -117,24 +109,19 @@ impl TopicSettings {
         Ok(())
     }
 
-    /// Parses the settings of a request for a topic with this many replicas, in a cluster of this
-    /// level.
+    /// Parses the settings of a request for a topic with this many replicas.
     ///
     /// # Errors
     /// [`SettingError`] for the first setting that is refused.
     pub fn requested(
         config: &BTreeMap<String, String>,
         replicas: u32,
-        level: u32,
     ) -> Result<TopicSettings, SettingError> {
         let mut settings = TopicSettings::default();
         for (key, value) in config {
             settings.set(key, value)?;
             let setting = Setting::named(key)?;
             check_guarantee(setting, &settings.value(setting), replicas)?;
-            if !settings.fit_to_level(setting, level) {
-                return Err(SettingError::Level { key: key.clone(), value: value.clone() });
-            }
         }
         Ok(settings)
     }
@@ -182,18 +169,16 @@ impl TopicSettings {
     }
 
     /// What dlog's own protocol lists: the settings that are set, and the defaults of those that
-    /// have an effect. Backups give all of them back, so none is listed that some node of a cluster
-    /// of this level doesn't know.
-    pub fn listed(&self, level: u32) -> BTreeMap<String, String> {
+    /// have an effect.
+    pub fn listed(&self) -> BTreeMap<String, String> {
         let is_listed = |setting: &&Setting| {
-            // Version 0.5 lists no default of the first two, and all nodes must answer alike.
+            // Version 0.9 lists no default of the first two, and all nodes must answer alike.
             // Without a value for the third, a topic follows the cluster's.
             let is_named = [COMPRESSION, PROTECTED, LEADER_RACKS].contains(&setting.name);
             let has_default = setting.ignored.is_none() && !setting.marks_kind() && !is_named;
             // By this one a mirror knows that the cluster takes it, and what a topic has inherited.
             let is_offered = setting.name == dlog_core::copy::PROTECTED && self.mirrors().is_some();
-            self.own(setting).is_some()
-                || ((has_default || is_offered) && setting.level() <= level.max(3))
+            self.own(setting).is_some() || has_default || is_offered
         };
         SETTINGS
             .iter()
@@ -399,23 +384,19 @@ impl SettingChanges {
     pub fn requested(
         config: &BTreeMap<String, String>,
         replicas: u32,
-        level: u32,
     ) -> Result<SettingChanges, SettingError> {
         let (resets, values): (BTreeMap<_, _>, _) = config
             .clone()
             .into_iter()
             .partition(|(_, value)| matches!(value.as_str(), "" | "default"));
-        let settings = TopicSettings::requested(&values, replicas, level)?;
+        let settings = TopicSettings::requested(&values, replicas)?;
         let mut defaults = Vec::new();
         for key in resets.into_keys() {
             let setting = Setting::named(&key)?;
             if settings.own(setting).is_some() {
                 return Err(SettingError::Twice { key });
             }
-            // A setting that the level doesn't know can't be set.
-            if setting.level() <= level {
-                defaults.push(setting.name.to_owned());
-            }
+            defaults.push(setting.name.to_owned());
         }
         Ok(SettingChanges { settings, defaults, inherited: Vec::new() })
     }

@@ -9,7 +9,6 @@
 
 use crate::catalogue::Catalogue;
 use crate::command::SetMetadataVoters;
-use crate::level::LEVEL_OF_RACKS;
 use dlog_core::NodeId;
 use dlog_core::limits::voter_count;
 use dlog_core::racks::Racks;
@@ -99,9 +98,7 @@ fn step(
     }
     let goes = now.iter().copied().max_by_key(|node| (beside(&racks, *node, now), *node))?;
     let is_better = beside(&racks, best, now) < beside(&racks, goes, now);
-    // Until the upgrade is finished, only a rack without a voter gets one.
-    let is_allowed = catalogue.level() >= LEVEL_OF_RACKS || beside(&racks, best, now) == 0;
-    (is_better && is_allowed).then(|| without(&with(best), goes))
+    is_better.then(|| without(&with(best), goes))
 }
 
 fn beside(racks: &Racks, node: NodeId, set: &BTreeSet<NodeId>) -> usize {

@@ -1,9 +1,6 @@
 #!/usr/bin/env bash
-# Compiles the binary of a release from its commit, once for all clones of this user, and prints its
+# Compiles the binary of the last release from its commit, once for all clones of this user, and prints its
 # path. The tests of upgrades run it beside the one of this clone.
-#
-#   scripts/build/released.sh [VERSION]     default: the last release
-#   scripts/build/released.sh --all         compiles each release that `make release-check` runs, and prints nothing
 #
 # With RELEASED_PROFILE=perf it is optimised, for `dlog-bench --against`.
 #
@@ -13,25 +10,8 @@ cd "$(dirname "$0")/../.."
 
 say() { printf 'released: %s\n' "$*" >&2; }
 
-version=${1:-0.9.0}
-case $version in
---all)
-    for version in 0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0; do scripts/build/released.sh $version >/dev/null; done
-    exit
-    ;;
-0.2.0) commit=ce388af ;;
-0.3.0) commit=1d6f007a ;;
-0.4.0) commit=7605ddb7 ;;
-0.5.0) commit=fcbbffba ;;
-0.6.0) commit=d5e1e950 ;;
-0.7.0) commit=92af18e8 ;;
-0.8.0) commit=ecb056ce ;;
-0.9.0) commit=4e92085c ;;
-*)
-    say "there is no release $version"
-    exit 2
-    ;;
-esac
+version=0.9.0
+commit=4e92085c
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/dlog
 profile=${RELEASED_PROFILE:-dev}
@@ -64,9 +44,8 @@ if [ -f .cargo/config.toml ]; then
 fi
 sed -n '/^\[profile\.dev/,/^\[profile\.dist\]/p' Cargo.toml | sed '$d' >"$work/profile.toml"
 quick=()
-# Up to 0.8, all crates stand at the top.
 for crate in "$work"/{,node/,tools/}dlog-*; do
-    [ ! -d "$crate" ] || quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0")
+    quick+=(--config "profile.dev.package.${crate##*/}.opt-level=0")
 done
 # The packages decide the features of dependencies, so they are those of the Makefile.
 packages=(--workspace)

@@ -35,10 +35,10 @@ compiling() {
 
 for purpose in python clients faults package debootstrap; do scripts/setup.sh --$purpose; done
 step "compile the tests" scripts/test/rust-tests.sh build
-step releases scripts/build/released.sh --all
+step "last release" scripts/build/released.sh
 enough_space
 # Before the others, which would take the cores that these tests measure.
-step "cluster tests under load and with old releases" scripts/test/rust-tests.sh release || true
+step "cluster tests under load" scripts/test/rust-tests.sh release || true
 step training training || true
 side_by_side installing compiling
 all_passed

@@ -14,6 +14,16 @@ use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The result of [`Admin::read_batches`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Batches {
+    /// The batches, in the order of their offsets.
+    pub batches: Vec<Bytes>,
+    /// The offset at which to read on.
+    pub next: Offset,
+}
+
 /// The result of [`Admin::read_stored_batches`]. It isn't part of the stable interface.
 #[doc(hidden)]
 #[derive(Debug, Default)]
@@ -102,9 +112,8 @@ impl Admin {
     /// Reads the batches that hold these committed offsets from any replica, checked but not
     /// decompressed. It stops early once it has received `enough_bytes`; each response adds up to
     /// 1 MiB, or one larger batch. A batch that begins below the log start is encoded again without
-    /// its deleted records, and without its producer id. Offsets without a record for this reader,
-    /// after compaction or a transaction, are covered by control batches without a body, which must
-    /// be skipped and can't be decoded.
+    /// its deleted records, and without its producer id. Compaction and transactions leave gaps
+    /// between the batches, so the result also says where to read on.
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`, `offset_out_of_range`, `corrupt_data`, `timeout`.
@@ -114,10 +123,9 @@ impl Admin {
         partition: u32,
         offsets: Range<u64>,
         enough_bytes: usize,
-    ) -> Result<Vec<Bytes>, Error> {
+    ) -> Result<Batches, Error> {
         let from = Offset(offsets.start);
-        let mut stream = self.stream_of(name, partition, offsets).await?;
-        stream.request.accepts_gaps = false;
+        let stream = self.stream_of(name, partition, offsets).await?;
         let read = StoredBatches::read(stream, enough_bytes, &Selection::default()).await?;
         let mut batches = Vec::from_iter(read.batches.into_iter().map(|(batch, _)| batch));
         // The log start may have passed `from` during the read.
@@ -133,7 +141,7 @@ impl Admin {
             })?;
             batches.splice(..1, cut.into_iter().map(|(_, batch)| batch));
         }
-        Ok(batches)
+        Ok(Batches { batches, next: read.next.max(from) })
     }
 
     /// The gaps of forced recoveries, if one can end in this range. This is for dlog's own gateway.
@@ -162,7 +170,7 @@ impl Admin {
     }
 
     /// As [`Admin::read_batches`], but the first batch is not cut at the log start, and the node
-    /// is asked to apply `selection`. Gaps have no control batches. This is for dlog's own
+    /// is asked to apply `selection`. This is for dlog's own
     /// gateway, which skips records itself and limits how many batches are decompressed at once.
     #[doc(hidden)]
     pub async fn read_stored_batches(

@@ -61,8 +61,7 @@ impl Admin {
     /// partitions begin to read them.
     ///
     /// # Errors
-    /// `unknown_topic`; `invalid_argument` if the topic already has more partitions; `unsupported`
-    /// if the cluster's upgrade isn't finished; `timeout`.
+    /// `unknown_topic`; `invalid_argument` if the topic already has more partitions; `timeout`.
     pub async fn add_partitions(
         &self,
         name: &str,
@@ -87,8 +86,7 @@ impl Admin {
     /// # Errors
     /// `unknown_topic`; `invalid_argument` if the cluster has too few nodes or a setting doesn't
     /// fit; `unsafe_refused` if too few nodes answer for more replicas, or if there are to be fewer
-    /// while one is damaged; `no_leader`; `unsupported` if the cluster's upgrade isn't finished;
-    /// `timeout`.
+    /// while one is damaged; `no_leader`; `timeout`.
     pub async fn change_replicas(
         &self,
         name: &str,
@@ -105,13 +103,8 @@ impl Admin {
             dry_run,
             request_id: Some(request_id()),
         };
-        let answer = ask!(
-            self,
-            "changing the number of replicas",
-            retry,
-            admin_client.change_replicas(request)
-        );
-        answer.map_err(|error| error.of_version("that can't change the number of replicas"))
+
+        ask!(self, "changing the number of replicas", retry, admin_client.change_replicas(request))
     }
 
     /// Chooses the preferred leader of a partition. The current leader hands its leadership over.
@@ -149,8 +142,7 @@ impl Admin {
     /// Says for each replica of a partition why it doesn't lead.
     ///
     /// # Errors
-    /// `unknown_topic`, `unknown_partition`; `timeout` if the partition has no leader;
-    /// `unsupported` from a leader before version 0.9.
+    /// `unknown_topic`, `unknown_partition`; `timeout` if the partition has no leader.
     pub async fn describe_leader(
         &self,
         topic: &str,
@@ -170,7 +162,7 @@ impl Admin {
             async move { services::leaders_client(connection.channel).describe(request).await }
         };
         let answer = client.ask_leader(&topic, partition, "describing", deadline, call).await;
-        answer.map_err(|error| error.of_read().of_version("that can't explain its leaders"))
+        answer.map_err(Error::of_read)
     }
 
     /// The id of the topic that has this name now, from the cluster and not from the client's

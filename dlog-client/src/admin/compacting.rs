@@ -23,7 +23,7 @@ impl Admin {
     ///
     /// # Errors
     /// `unknown_topic`, `unknown_partition`; `invalid_argument` if the topic's `cleanup.policy`
-    /// doesn't compact; `unsupported` until an upgrade from version 0.2 is finished; `timeout`.
+    /// doesn't compact; `timeout`.
     pub async fn compact(
         &self,
         name: &str,
@@ -61,7 +61,7 @@ impl Client {
             let request = self.timed_request(request.clone(), within);
             async move { services::admin_client(connection.channel).compact_partition(request).await }
         };
-        let answer = self.ask_leader(topic, partition, "compacting", deadline, call).await;
-        answer.map_err(|error| error.of_version("without compaction"))
+
+        self.ask_leader(topic, partition, "compacting", deadline, call).await
     }
 }

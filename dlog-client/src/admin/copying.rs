@@ -52,7 +52,7 @@ impl Admin {
     /// Adds to the cluster's notes on copies.
     ///
     /// # Errors
-    /// `unsupported` until the upgrade to version 0.5 is finished.
+    /// `timeout`.
     #[doc(hidden)]
     pub async fn note_copies(&self, notes: Vec<v1::CopyNote>) -> Result<(), Error> {
         ask!(

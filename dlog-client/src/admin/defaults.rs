@@ -12,7 +12,7 @@ impl Admin {
     /// What a new topic gets where its creator chooses nothing.
     ///
     /// # Errors
-    /// `permission_denied` without a role; `unsupported` from a node before version 0.6.
+    /// `permission_denied` without a role.
     pub async fn topic_defaults(&self) -> Result<v1::TopicDefaults, Error> {
         let request = v1::DescribeDefaultsRequest::default();
         ask!(
@@ -21,15 +21,14 @@ impl Admin {
             Retry::Always,
             defaults_client.describe_defaults(request)
         )
-        .map_err(|error| of_old_node(error.of_read()))
+        .map_err(Error::of_read)
     }
 
     /// Changes the defaults of `partitions`, `replicas` or topic settings, and returns all of them.
     /// An empty value removes a default. Existing topics stay as they are.
     ///
     /// # Errors
-    /// `invalid_argument`; `permission_denied` below an operator; `unsupported` until the upgrade
-    /// to version 0.6 is finished.
+    /// `invalid_argument`; `permission_denied` below an operator.
     pub async fn alter_topic_defaults(
         &self,
         config: BTreeMap<String, String>,
@@ -38,10 +37,5 @@ impl Admin {
         let request =
             v1::AlterDefaultsRequest { config, dry_run, request_id: Some(changes::request_id()) };
         ask!(self, "changing the defaults", Retry::Always, defaults_client.alter_defaults(request))
-            .map_err(of_old_node)
     }
-}
-
-fn of_old_node(error: Error) -> Error {
-    error.of_version("without defaults for topics")
 }

@@ -4,76 +4,38 @@ use super::Admin;
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use dlog_core::ErrorCode;
 use dlog_protocol::{services, v1};
 use std::time::Duration;
 
 impl Admin {
-    /// A summary of every consumer group, including those of Kafka clients, sorted by name.
+    /// A summary of each consumer group, including those of Kafka clients, sorted by name. If
+    /// `request` names a topic, only groups with an offset in it count, and only their lag in it.
     ///
     /// # Errors
-    /// `no_leader` or `timeout` if some of them have no coordinator.
-    pub async fn list_groups(&self) -> Result<Vec<v1::GroupSummary>, Error> {
-        self.ask_for_groups(v1::ListGroupsRequest::default()).await
+    /// `invalid_argument` for an invalid name; `no_leader` or `timeout` if some groups have no
+    /// coordinator.
+    pub async fn list_groups(
+        &self,
+        request: v1::ListGroupsRequest,
+    ) -> Result<Vec<v1::GroupSummary>, Error> {
+        if !request.topic.is_empty() {
+            super::topic_name(&request.topic)?;
+        }
+        let answer =
+            ask!(self, "listing the groups", Retry::Always, groups_client.list_groups(request));
+        Ok(answer.map_err(Error::of_read)?.groups)
     }
 
-    /// As [`Admin::list_groups`], or with a topic as [`Admin::list_groups_of`], without the lag.
-    /// That is faster, since no partition is asked.
+    /// As [`Admin::list_groups`], without the lag. That is faster, since no partition is asked.
     ///
     /// # Errors
-    /// As those.
+    /// The same.
     pub async fn list_group_names(
         &self,
         topic: Option<&str>,
     ) -> Result<Vec<v1::GroupSummary>, Error> {
-        match topic {
-            Some(topic) => self.ask_for_groups_of(topic, true).await,
-            None => {
-                let request = v1::ListGroupsRequest { without_lag: true, ..Default::default() };
-                self.ask_for_groups(request).await
-            }
-        }
-    }
-
-    /// The groups that have committed an offset in `topic`, sorted by name. Their lag counts only
-    /// this topic.
-    ///
-    /// # Errors
-    /// `invalid_argument` for an invalid name, and those of [`Admin::list_groups`].
-    pub async fn list_groups_of(&self, topic: &str) -> Result<Vec<v1::GroupSummary>, Error> {
-        self.ask_for_groups_of(topic, false).await
-    }
-
-    async fn ask_for_groups_of(
-        &self,
-        topic: &str,
-        without_lag: bool,
-    ) -> Result<Vec<v1::GroupSummary>, Error> {
-        let name = super::topic_name(topic)?.to_string();
-        let request = v1::ListGroupsRequest { topic: name, without_lag };
-        let mut groups = Vec::new();
-        for summary in self.ask_for_groups(request).await? {
-            if summary.topic == topic {
-                groups.push(summary);
-                continue;
-            }
-            // A coordinator of version 0.2 lists all its groups.
-            match self.describe_group(&summary.group).await {
-                Ok(described) => groups.extend(in_topic(described, topic)),
-                Err(error) if error.code() == ErrorCode::UnknownGroup => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(groups)
-    }
-
-    async fn ask_for_groups(
-        &self,
-        request: v1::ListGroupsRequest,
-    ) -> Result<Vec<v1::GroupSummary>, Error> {
-        let answer =
-            ask!(self, "listing the groups", Retry::Always, groups_client.list_groups(request));
-        Ok(answer.map_err(Error::of_read)?.groups)
+        let topic = topic.unwrap_or_default().to_owned();
+        self.list_groups(v1::ListGroupsRequest { topic, without_lag: true }).await
     }
 
     /// One group with its members, its committed offsets, and its lag.
@@ -94,7 +56,7 @@ impl Admin {
     /// The clients of Kafka's protocol that wait to join a group.
     ///
     /// # Errors
-    /// `timeout`; `unsupported` from a node before version 0.9.
+    /// `timeout`.
     pub async fn list_waiting_members(&self, group: &str) -> Result<Vec<v1::WaitingMember>, Error> {
         let request = dlog_protocol::message!(ListWaitingRequest { group: group.to_owned() });
         let answer = ask!(
@@ -103,7 +65,7 @@ impl Admin {
             Retry::Always,
             group_members_client.list_waiting(request.clone())
         );
-        Ok(answer.map_err(|error| error.of_read().of_version("that can't list them"))?.members)
+        Ok(answer.map_err(Error::of_read)?.members)
     }
 
     /// Removes the static member with this `group.instance.id`, so that its partitions needn't wait
@@ -111,7 +73,7 @@ impl Admin {
     /// although this call has removed it.
     ///
     /// # Errors
-    /// `timeout`; `unsupported` from a node before version 0.9.
+    /// `timeout`.
     pub async fn remove_group_member(&self, group: &str, instance: &str) -> Result<bool, Error> {
         let request = dlog_protocol::message!(RemoveMemberRequest {
             group: group.to_owned(),
@@ -123,7 +85,7 @@ impl Admin {
             Retry::Always,
             group_members_client.remove_member(request.clone())
         );
-        Ok(answer.map_err(|error| error.of_version("that can't remove a member"))?.removed)
+        Ok(answer?.removed)
     }
 
     /// Overwrites committed offsets of a group that has no members. Each is the next offset to
@@ -156,40 +118,5 @@ impl Admin {
             groups_client.delete_group(request.clone())
         );
         Ok(answer?.positions)
-    }
-}
-
-/// A group's summary with its lag in one topic; `None` if it has no committed offset there.
-fn in_topic(group: v1::DescribeGroupResponse, topic: &str) -> Option<v1::GroupSummary> {
-    let is_there = |lag: &&v1::GroupLag| lag.position.as_ref().is_some_and(|at| at.topic == topic);
-    let unread = |lag: &v1::GroupLag| {
-        let next = lag.position.as_ref()?.offset.max(lag.log_start?);
-        Some(lag.high_watermark?.saturating_sub(next).saturating_sub(lag.removed))
-    };
-    group.positions.iter().find(is_there)?;
-    let lag_records =
-        group.positions.iter().chain(&group.unstarted).filter(is_there).map(unread).sum();
-    Some(v1::GroupSummary { lag_records, topic: topic.to_owned(), ..group.summary? })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_description_gives_the_lag_in_one_topic() {
-        let at = |topic: &str, offset| v1::GroupLag {
-            position: Some(v1::GroupPosition { topic: topic.into(), offset, ..Default::default() }),
-            log_start: Some(2),
-            high_watermark: Some(10),
-            ..Default::default()
-        };
-        let group = v1::DescribeGroupResponse {
-            summary: Some(v1::GroupSummary::default()),
-            positions: vec![at("a", 7), at("a", 0), at("b", 9)],
-            ..Default::default()
-        };
-        let lag = |topic| in_topic(group.clone(), topic).map(|summary| summary.lag_records);
-        assert_eq!([lag("a"), lag("b"), lag("c")], [Some(Some(11)), Some(Some(1)), None]);
     }
 }

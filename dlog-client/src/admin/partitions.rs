@@ -9,23 +9,11 @@ use std::time::Duration;
 
 impl Admin {
     /// The state of all partitions of `topic`, or of all topics except dlog's internal ones.
-    /// Grouped by topic.
+    /// Grouped by topic. `request` may select fewer; its own `topic` is ignored.
     ///
     /// # Errors
     /// `unknown_topic`, `timeout`.
     pub async fn list_partitions(
-        &self,
-        topic: Option<&str>,
-    ) -> Result<Vec<v1::TopicDescription>, Error> {
-        Ok(self.page_of_partitions(topic, v1::ListPartitionsRequest::default()).await?.topics)
-    }
-
-    /// Those partitions of [`Admin::list_partitions`] that `request` selects; its own `topic` is
-    /// ignored. A node of version 0.1 returns all.
-    ///
-    /// # Errors
-    /// `unknown_topic`, `timeout`.
-    pub async fn page_of_partitions(
         &self,
         topic: Option<&str>,
         request: v1::ListPartitionsRequest,

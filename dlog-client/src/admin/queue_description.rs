@@ -25,7 +25,7 @@ pub struct QueueSettings {
     /// their offsets instead; see [`Admin::list_jobs`](crate::Admin::list_jobs).
     pub dead_letter: Option<String>,
     /// Whether the queue remembers the jobs that have letters, so that they can be retried in
-    /// place. By default it does. Setting this needs version 0.7.
+    /// place. By default it does.
     pub remembers_dead: Option<bool>,
     /// Whether records of open and aborted transactions are jobs. By default they are not.
     pub isolation: Option<Isolation>,
@@ -33,14 +33,12 @@ pub struct QueueSettings {
     /// at the latest, or at a time.
     pub from: Option<Start>,
     /// Whether each partition has one job in flight, in the order of offsets. A job that waits for
-    /// its retry then holds back the later ones. It is off by default, and needs version 0.8.
+    /// its retry then holds back the later ones. It is off by default.
     pub ordered: Option<bool>,
     /// The longest [delay](crate::queue::delayed) that a producer may set: up to 7 days, and half
-    /// of the topics' `retention.ms`. By default, and with zero, the queue ignores delays. It needs
-    /// version 0.8.
+    /// of the topics' `retention.ms`. By default, and with zero, the queue ignores delays.
     pub delay_max: Option<Duration>,
-    /// Whether no job is handed out. Those that workers have can still be settled. It needs version
-    /// 0.9.
+    /// Whether no job is handed out. Those that workers have can still be settled.
     pub paused: Option<bool>,
 }
 
@@ -120,11 +118,11 @@ pub struct QueueDescription {
     /// Its dead-letter topic, and the former ones that may have its letters.
     pub letter_topics: Vec<String>,
     /// The dead jobs that were neither retried nor discarded, but for those that it was told to
-    /// forget. It is `None` until the upgrade to version 0.7 is finished.
+    /// forget. It is always there.
     pub dead_waiting: Option<u64>,
     /// Whether `dead_waiting` may be too low, since some letters have not been read yet.
     pub is_dead_incomplete: bool,
-    /// How often a job has died; `None` likewise.
+    /// How often a job has died. It is always there.
     pub died: Option<u64>,
     /// For how long its oldest ready job has waited, if there is one and that is known.
     pub oldest_ready: Option<Duration>,
@@ -155,7 +153,6 @@ pub struct QueuePartition {
     /// Why its dying jobs can't be copied.
     pub trouble: Option<String>,
     /// Its lowest job that waits, unless that is due. In an ordered queue it holds back the others.
-    /// Nodes before version 0.9 don't tell.
     pub first_delayed: Option<DelayedJob>,
     /// How many of its delayed jobs lie at `next` or later, since no worker has asked for them.
     pub delayed_from_next: u64,
@@ -207,19 +204,6 @@ impl JobCounts {
 }
 
 impl QueueDescription {
-    pub(crate) fn with_details(details: v1::QueueDetails) -> Result<QueueDescription, Error> {
-        let mut queue = QueueDescription::new(details.described.unwrap_or_default())?;
-        details.delays.into_iter().for_each(|delays| queue.add_delays(delays));
-        Ok(QueueDescription {
-            dead_waiting: Some(details.dead_waiting),
-            is_dead_incomplete: details.dead_incomplete,
-            letter_topics: details.letter_topics,
-            died: Some(details.died),
-            oldest_ready: details.oldest_ready_ms.map(Duration::from_millis),
-            ..queue
-        })
-    }
-
     fn add_delays(&mut self, delays: v1::PartitionDelays) {
         let is_meant = |one: &&mut QueuePartition| {
             one.partition == delays.partition && one.topic == delays.topic
@@ -236,7 +220,8 @@ impl QueueDescription {
         });
     }
 
-    pub(crate) fn new(described: v1::DescribeQueueResponse) -> Result<QueueDescription, Error> {
+    pub(crate) fn new(details: v1::QueueDetails) -> Result<QueueDescription, Error> {
+        let described = details.described.unwrap_or_default();
         let v1::QueueDefinition { queue, topics, settings: mut own } =
             described.definition.unwrap_or_default();
         // A later version may have more settings.
@@ -252,7 +237,7 @@ impl QueueDescription {
             first_delayed: None,
             delayed_from_next: 0,
         });
-        Ok(QueueDescription {
+        let mut description = QueueDescription {
             queue,
             topics,
             hidden_topics: described.hidden_topics,
@@ -264,7 +249,7 @@ impl QueueDescription {
             delay_max: settings.delay_max,
             has_default_limit: settings.has_default_limit,
             is_paused: settings.is_paused,
-            letter_topics: settings.dead_letter.iter().map(ToString::to_string).collect(),
+            letter_topics: details.letter_topics,
             dead_letter: settings.dead_letter.map(|topic| topic.to_string()),
             isolation: if settings.is_committed {
                 Isolation::Committed
@@ -272,14 +257,16 @@ impl QueueDescription {
                 Isolation::Uncommitted
             },
             remembers_dead: settings.remembers,
-            dead_waiting: None,
-            is_dead_incomplete: false,
-            died: None,
-            oldest_ready: None,
+            dead_waiting: Some(details.dead_waiting),
+            is_dead_incomplete: details.dead_incomplete,
+            died: Some(details.died),
+            oldest_ready: details.oldest_ready_ms.map(Duration::from_millis),
             is_full: described.full,
             jobs: JobCounts::new(described.jobs),
             partitions: partitions.collect(),
-        })
+        };
+        details.delays.into_iter().for_each(|delays| description.add_delays(delays));
+        Ok(description)
     }
 }
 

@@ -5,7 +5,6 @@ use super::queue_description::{QueueDescription, QueueSettings};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use dlog_core::ErrorCode;
 use dlog_protocol::{message, services, v1};
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ impl Admin {
     ///
     /// # Errors
     /// `invalid_argument`, `unknown_topic`; `group_in_use` if the queue exists, or a group with
-    /// members does; `unsupported` until the upgrade to version 0.5 is finished.
+    /// members does.
     pub async fn create_queue(
         &self,
         queue: &str,
@@ -87,7 +86,6 @@ impl Admin {
             Retry::Patiently
         };
         ask!(self, "changing the queue", retry, queues_client.configure(request))
-            .map_err(of_old_node)
     }
 
     /// A queue's topics, settings and numbers of jobs.
@@ -96,14 +94,9 @@ impl Admin {
     /// `unknown_group`, the reason `not_a_queue`, `timeout`.
     pub async fn describe_queue(&self, queue: &str) -> Result<QueueDescription, Error> {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only: false };
-        match ask!(self, "describing the queue", Retry::Always, dead_jobs_client.describe(request))
-        {
-            Ok(details) => QueueDescription::with_details(details),
-            Err(error) if error.code() == ErrorCode::Unsupported => {
-                QueueDescription::new(self.ask_for_queue(queue, false).await?)
-            }
-            Err(error) => Err(error.of_read()),
-        }
+        let details =
+            ask!(self, "describing the queue", Retry::Always, dead_jobs_client.describe(request));
+        QueueDescription::new(details.map_err(Error::of_read)?)
     }
 
     /// A page of the offsets at which a queue's letters may wait. This is for dlog's own commands.
@@ -155,7 +148,7 @@ impl Admin {
     ) -> Result<v1::ListJobsResponse, Error> {
         let request = v1::ListJobsRequest { queue: queue.to_owned(), state: state.into(), from };
         let page = ask!(self, "listing the jobs", Retry::Always, jobs_client.list_jobs(request));
-        page.map_err(|error| error.of_version("without lists of jobs").of_read())
+        page.map_err(Error::of_read)
     }
 
     /// A queue's topics and settings as they are stored. This is for dlog's own commands.
@@ -167,7 +160,7 @@ impl Admin {
     /// A queue's jobs in one state, in ranges of offsets. Dead ones are those without letters.
     ///
     /// # Errors
-    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.6 is finished.
+    /// As [`Admin::describe_queue`].
     pub async fn list_jobs(
         &self,
         queue: &str,
@@ -206,7 +199,7 @@ impl Admin {
                 Retry::Always,
                 jobs_client.change_dead_jobs(request)
             );
-            changed += answer.map_err(|error| error.of_version("without lists of jobs"))?.changed;
+            changed += answer?.changed;
         }
         Ok(changed)
     }
@@ -219,15 +212,11 @@ impl Admin {
         let request = v1::DescribeQueueRequest { queue: queue.to_owned(), definition_only };
         let answer =
             ask!(self, "describing the queue", Retry::Always, queues_client.describe(request));
-        answer.map_err(|error| of_old_node(error).of_read())
+        answer.map_err(Error::of_read)
     }
 }
 
 /// Requests need no names of topics.
 pub(super) fn unnamed(jobs: &[v1::JobRange]) -> Vec<v1::JobRange> {
     jobs.iter().map(|jobs| v1::JobRange { topic: String::new(), ..jobs.clone() }).collect()
-}
-
-pub(crate) fn of_old_node(error: Error) -> Error {
-    error.of_version("without queues")
 }

@@ -4,7 +4,6 @@ use super::{Admin, topic_name};
 use crate::client::Retry;
 use crate::connection::Connection;
 use crate::error::Error;
-use dlog_core::ErrorCode;
 use dlog_protocol::{TopicRef, services, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +13,7 @@ impl Admin {
     /// another node. Returns the result of each node, sorted by name. It needs the role operator.
     ///
     /// # Errors
-    /// `permission_denied`, `timeout`; `unsupported` from a node of version 0.2.
+    /// `permission_denied`, `timeout`.
     pub async fn check_tier(&self) -> Result<Vec<v1::TierCheck>, Error> {
         Ok(self.ask_check(v1::CheckTierRequest::default()).await.map_err(Error::of_read)?.nodes)
     }
@@ -34,14 +33,13 @@ impl Admin {
         request: v1::CheckTierRequest,
     ) -> Result<v1::CheckTierResponse, Error> {
         ask!(self, "checking the object store", Retry::Patiently, admin_client.check_tier(request))
-            .map_err(explain)
     }
 
     /// The partitions that are or were tiered, of one topic or of all that the caller may see, as
     /// their leaders report them. Each call lists the partitions' objects in the store.
     ///
     /// # Errors
-    /// `unknown_topic`, `timeout`; `unsupported` from a node of version 0.2.
+    /// `unknown_topic`, `timeout`.
     pub async fn describe_tier(
         &self,
         topic: Option<&str>,
@@ -58,11 +56,7 @@ impl Admin {
                 admin_client.describe_tier(request.clone())
             )
         };
-        Ok(self
-            .read_topic(name.as_ref(), self.client.deadline(), read)
-            .await
-            .map_err(explain)?
-            .partitions)
+        Ok(self.read_topic(name.as_ref(), self.client.deadline(), read).await?.partitions)
     }
 }
 
@@ -73,11 +67,4 @@ pub(super) fn retry_for(config: &BTreeMap<String, String>) -> Retry {
         Some(value) if value.trim().eq_ignore_ascii_case("true") => Retry::Patiently,
         _ => Retry::Always,
     }
-}
-
-fn explain(error: Error) -> Error {
-    if error.code() != ErrorCode::Unsupported {
-        return error;
-    }
-    Error::needs_upgrade("without tiering")
 }

@@ -14,8 +14,7 @@ impl Admin {
     /// `all`, the latest transaction of every id.
     ///
     /// # Errors
-    /// `timeout` if some ids have no coordinator; `unsupported` until the cluster's upgrade to 0.3
-    /// is finished.
+    /// `timeout` if some ids have no coordinator.
     pub async fn list_transactions(&self, all: bool) -> Result<Vec<TransactionDescription>, Error> {
         let request = v1::ListTransactionsRequest { all };
         let answer = ask!(

@@ -63,8 +63,7 @@ impl Admin {
     /// How many records this change of settings would delete within a minute. Changes nothing.
     ///
     /// # Errors
-    /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader; `unsupported`
-    /// from a node before version 0.6.
+    /// `unknown_topic`, `invalid_argument`; `timeout` if a partition has no leader.
     pub async fn deletion_by(
         &self,
         name: &str,
@@ -97,8 +96,7 @@ impl Admin {
                         .await
                 }
             });
-        let each =
-            each.await.map_err(|error| error.of_read().of_version("that can't count them"))?;
+        let each = each.await.map_err(Error::of_read)?;
         let records = each.values().map(|it| it.records).sum();
         let is_upper_bound = each.values().any(|it| it.is_upper_bound);
         Ok(v1::Deletion { records, is_upper_bound })

@@ -15,7 +15,7 @@ impl Admin {
     /// can be repeated.
     ///
     /// # Errors
-    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.9 is finished.
+    /// As [`Admin::describe_queue`].
     pub async fn retry_delayed_jobs(
         &self,
         queue: &str,
@@ -45,8 +45,7 @@ impl Admin {
                 Retry::Always,
                 unfinished_jobs_client.hurry(request)
             );
-            hurried +=
-                answer.map_err(|error| error.of_version("that can't retry delayed jobs"))?.hurried;
+            hurried += answer?.hurried;
         }
         Ok(hurried)
     }
@@ -56,7 +55,7 @@ impl Admin {
     /// delayed waits only once a worker has asked for it.
     ///
     /// # Errors
-    /// As [`Admin::describe_queue`]; `unsupported` until the upgrade to version 0.8 is finished.
+    /// As [`Admin::describe_queue`].
     pub async fn discard_delayed_jobs(
         &self,
         queue: &str,
@@ -86,9 +85,7 @@ impl Admin {
                 Retry::Always,
                 delayed_jobs_client.discard(request)
             );
-            discarded += answer
-                .map_err(|error| error.of_version("that can't discard delayed jobs"))?
-                .discarded;
+            discarded += answer?.discarded;
         }
         Ok(discarded)
     }

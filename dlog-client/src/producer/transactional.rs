@@ -76,8 +76,7 @@ impl Client {
     /// program its own id, and the same one after a restart.
     ///
     /// # Errors
-    /// `invalid_argument` for an invalid id or option, `permission_denied`, `unsupported` until the
-    /// cluster's upgrade to 0.3 is finished, or `timeout`.
+    /// `invalid_argument` for an invalid id or option, `permission_denied`, or `timeout`.
     pub async fn transactional_producer(
         &self,
         id: impl Into<String>,

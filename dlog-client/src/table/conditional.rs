@@ -65,8 +65,7 @@ impl Admin {
     /// one's offset once a majority has them. Records without a timestamp get the present time.
     ///
     /// # Errors
-    /// Those of a [`Delivery`](crate::Delivery); `unsupported` if the leader is older than version
-    /// 0.4.
+    /// Those of a [`Delivery`](crate::Delivery).
     pub async fn append_if(
         &self,
         name: &str,

@@ -23,8 +23,12 @@ async fn a_dead_server_in_the_list_does_no_harm() {
     let servers = [dead_address(), fake.addresses().remove(0)];
     let client = Client::connect(ClientOptions::new(servers)).await.expect("the second answers");
     assert!(client.admin().health().await.expect("it answers").healthy);
-    assert_eq!(client.admin().node_stats("n1").await.expect("it is there").node_id, 1);
-    let error = client.admin().node_stats("n9").await.expect_err("no such node");
+    assert_eq!(
+        client.admin().node_stats("n1", Default::default()).await.expect("it is there").node_id,
+        1
+    );
+    let error =
+        client.admin().node_stats("n9", Default::default()).await.expect_err("no such node");
     assert_eq!(error.code(), ErrorCode::UnknownNode);
 }
 

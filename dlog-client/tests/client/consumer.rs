@@ -187,10 +187,7 @@ async fn only_a_read_to_the_end_follows_a_compaction() {
         read(&mut whole).await.expect("read"),
         [(0, 1, "kept".into()), (0, 2, "replacement".into())]
     );
-    assert!(
-        whole.take_warnings().is_empty()
-            && fake.state().consumed.iter().all(|(_, input)| input.accepts_gaps)
-    );
+    assert!(whole.take_warnings().is_empty());
 }
 
 #[tokio::test]

@@ -40,6 +40,16 @@ impl Driver {
         }
     }
 
+    /// Counts a follower's tick. It forgets a silent leader, since it would not vote for another.
+    pub(crate) fn tick_without_campaign(&mut self) {
+        let raft = &mut self.raw.raft;
+        if raft.election_elapsed < raft.election_timeout() {
+            raft.election_elapsed += 1;
+        } else {
+            self.forget_leader(None);
+        }
+    }
+
     /// Lets a new leader of far voters pass its first check for a majority. They have just voted,
     /// and their first answers may come after it.
     pub(crate) fn await_far_voters(&mut self) {

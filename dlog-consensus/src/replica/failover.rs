@@ -8,7 +8,7 @@
 use super::Replica;
 use crate::election::Delays;
 use crate::topology::Topology;
-use dlog_core::ReplicaId;
+use dlog_core::{LogId, ReplicaId};
 use dlog_replication::quorum::majority;
 use raft::StateRole;
 use std::sync::Arc;
@@ -33,6 +33,14 @@ impl Replica {
         self.peers.topology = Arc::clone(&topology);
         self.topology = topology;
         self.time_elections();
+        if self.abstains() && self.driver.raft().state != StateRole::Follower {
+            self.driver.call(|raw| raw.raft.become_follower(raw.raft.term, raft::INVALID_ID));
+        }
+    }
+
+    /// Whether this replica leaves the leadership to others.
+    pub(super) fn abstains(&self) -> bool {
+        self.topology.abstains && self.log != LogId::GROUP_ZERO
     }
 
     /// Handles that the process of a member has ended.

@@ -41,6 +41,7 @@ impl Replica {
             }
             MessageKind::TimeoutNow if self.driver.is_writing_frames() => Err(Refusal::NotDurable),
             MessageKind::TimeoutNow if self.driver.disk.stuck => Err(Refusal::DiskStuck),
+            MessageKind::TimeoutNow if self.abstains() => Err(Refusal::Abstains),
             MessageKind::TimeoutNow if self.repair.is_repairing() => Err(Refusal::Damaged),
             MessageKind::RepairRequest if !self.membership.contains(message.from) => {
                 Err(Refusal::NotAMember(message.from))

@@ -24,7 +24,7 @@ impl Replica {
         // A candidate already waits for votes. A new campaign would discard them.
         let idle = self.driver.raft().state != StateRole::Candidate && !self.driver.is_writing();
         let fit = !self.repair.is_repairing() && !self.driver.disk.stuck && !self.has_given_way();
-        let may = self.leader().is_none() && idle && fit;
+        let may = self.leader().is_none() && idle && fit && !self.abstains();
         // A voter that loses its vote with the current change doesn't campaign, because it would
         // have to hand leadership over again.
         if may && self.membership.voters.contains(&self.replica) {

@@ -146,5 +146,4 @@ fn an_object_behind_the_five_bytes_of_a_registry_is_json() {
     assert!(filter.matches(&framed));
     assert!(!filter.matches(&record(b"\x01\0\0\0\xc8{\"item\":\"tea\"}")));
     assert!(!filter.matches(&record(b"\0\0\0\xc8{\"item\":\"tea\"}")));
-    assert!(!filter.ignoring_framed().matches(&framed));
 }

@@ -23,7 +23,7 @@ pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
 /// The same while [`DELAY_MAX`] isn't set. From level 11, a queue gets it at its creation. Unlike a
 /// limit that somebody chose, it stands in the way of no other change.
 pub const DELAY_MAX_DEFAULT: &str = "share.delivery.delay.max.default.ms";
-/// Whether no job is handed out. Kafka has no such setting, and version 0.8 can't load it.
+/// Whether no job is handed out. Kafka has no such setting.
 pub const PAUSED: &str = "share.delivery.pause.enable";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
@@ -75,9 +75,6 @@ pub const ALL: [(&str, &str); 18] = [
 /// What dlog's own clients get in a new queue, unless they set something else.
 pub const SAFE: [(&str, &str); 3] =
     [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
-
-/// The settings that version 0.7 can't load, and that have an effect.
-pub const SCHEDULING: [&str; 2] = [ORDERED, DELAY_MAX];
 
 /// Where a queue begins in a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

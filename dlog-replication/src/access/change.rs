@@ -5,7 +5,7 @@ use super::{
     TokenInfo,
 };
 use crate::changes::Changes;
-use crate::level::{LEVEL_OF_FREE_NAMES, LEVEL_OF_PASSWORDS};
+use crate::level::past;
 use crate::outcome::{Rejection, RejectionCode, shown};
 use dlog_core::limits::{
     GRANTS_MAX, REVOKED_CERTIFICATES_MAX, TOKEN_ID_BYTES, TOKEN_NOTE_BYTES_MAX, TOKENS_MAX,
@@ -60,28 +60,14 @@ pub struct ChangeAccess {
     pub closed: Option<bool>,
 }
 
-/// What a user's name may have from [`LEVEL_OF_PASSWORDS`] on.
+/// What a user's name may have from [`past::MAIL_NAMES`] on.
 const LATER_SIGNS: [char; 2] = ['.', '@'];
-/// The longest name below [`LEVEL_OF_FREE_NAMES`].
+/// The longest name below [`past::FREE_NAMES`].
 const EARLIER_NAME_BYTES_MAX: usize = 64;
 
 impl ChangeAccess {
     pub(crate) fn names_certificate_users(&self) -> bool {
         self.forbid_certificates.len() + self.allow_certificates.len() > 0
-    }
-
-    pub(crate) fn needs_level_of_free_names(&self) -> bool {
-        let is_free = |name: &String| {
-            check_user_name(name, LEVEL_OF_FREE_NAMES).is_ok()
-                && check_user_name(name, LEVEL_OF_PASSWORDS).is_err()
-        };
-        self.create_users.iter().chain(&self.ensure_users).any(is_free)
-    }
-
-    pub(crate) fn needs_level_of_passwords(&self) -> bool {
-        self.ensure_users.len() + self.delete_passwords.len() + self.set_passwords.len() > 0
-            || self.decoy_key.is_some()
-            || self.create_users.iter().any(|name| name.contains(LATER_SIGNS))
     }
 }
 
@@ -91,7 +77,7 @@ impl ChangeAccess {
 /// # Errors
 /// What is allowed.
 pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
-    if level >= LEVEL_OF_FREE_NAMES {
+    if level >= past::FREE_NAMES {
         let is_plain =
             name.trim() == name && !name.contains(|sign: char| sign.is_control() || sign == '*');
         return ((1..=USER_NAME_BYTES_MAX).contains(&name.len()) && is_plain)
@@ -104,7 +90,7 @@ pub fn check_user_name(name: &str, level: u32) -> Result<(), String> {
                 format!("{} is no name for a user: {rule}", shown(name))
             });
     }
-    let has_later_signs = level >= LEVEL_OF_PASSWORDS;
+    let has_later_signs = level >= past::MAIL_NAMES;
     let is_allowed = |sign: char| {
         sign.is_ascii_alphanumeric()
             || "_-".contains(sign)

@@ -102,7 +102,6 @@ mod tests {
             partitions,
             ..Default::default()
         });
-        assert_eq!(body.level(), 3);
         let outcome = apply(catalogue, body);
         assert_eq!(
             Catalogue::load(catalogue.applied(), catalogue.entries()),

@@ -105,7 +105,6 @@ mod tests {
         for body in
             [CommandBody::CreateTopic(create), CommandBody::AddPartitions(add(3, sets(&[&[2, 1]])))]
         {
-            assert_eq!(body.level(), 4);
             apply(&mut catalogue, body);
         }
         apply(&mut catalogue, CommandBody::AddPartitions(add(4, Vec::new())));

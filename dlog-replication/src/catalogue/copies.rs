@@ -5,7 +5,7 @@ use super::state::Key;
 use super::{Catalogue, TopicInfo};
 use crate::changes::Changes;
 use crate::command::{CopyLoss, CopyNote, NoteCopies};
-use crate::level::{LEVEL_OF_COPY_NOTES, LEVEL_OF_RESTORE_NOTES};
+use crate::level::past;
 use crate::outcome::CommandOutcome;
 use crate::shared_map::SharedMap;
 use dlog_core::{ProducerId, TopicId};
@@ -126,7 +126,7 @@ impl Catalogue {
     /// restore ends.
     pub(super) fn note_creation(&mut self, topic: TopicId, changes: &mut Changes) {
         let topic = self.topic(topic).expect("it has just been created");
-        if self.level >= LEVEL_OF_RESTORE_NOTES && topic.settings.is_being_restored() {
+        if self.level >= past::RESTORE_NOTES && topic.settings.is_being_restored() {
             self.change_copy(&topic.clone(), changes, |_| {});
         }
     }
@@ -157,7 +157,7 @@ impl Catalogue {
         changes: &mut Changes,
         change: impl FnOnce(&mut CopyInfo),
     ) {
-        if self.level < LEVEL_OF_COPY_NOTES {
+        if self.level < past::COPY_NOTES {
             return;
         }
         let info = Arc::make_mut(self.copies.get_or_default(topic.name.to_string()));

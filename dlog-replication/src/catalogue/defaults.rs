@@ -10,7 +10,7 @@ use super::tiering::check_policy;
 use super::topics::refuse_setting;
 use crate::changes::Changes;
 use crate::command::{CreateTopic, SetTopicDefaults};
-use crate::level::LEVEL_OF_INHERITANCE;
+use crate::level::past;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::settings::expirations::Expirations;
 use crate::settings::replication::ReplicationSettings;
@@ -170,7 +170,7 @@ impl Catalogue {
         if settings.check_guarantees(given_or(replicas, self.replicas_default())).is_err() {
             leave_out(&mut settings, MIN_IN_SYNC);
         }
-        if self.level >= LEVEL_OF_INHERITANCE {
+        if self.level >= past::INHERITANCE {
             settings.note_defaults(&defaults.settings, &own);
         }
         let partitions = given_or(create.partitions, defaults.partitions);
@@ -208,7 +208,7 @@ mod tests {
         let mut catalogue = cluster(&["", "", ""]);
         apply(
             &mut catalogue,
-            CommandBody::RaiseLevel(crate::RaiseLevel { level: LEVEL_OF_INHERITANCE }),
+            CommandBody::RaiseLevel(crate::RaiseLevel { level: past::INHERITANCE }),
         );
         let all = "num.partitions=4 replicas=2 log.retention.hours=3 log.retention.bytes=1MiB \
                    retention.discard=new";
@@ -312,8 +312,7 @@ mod tests {
                     .join(" "),
                 left
             );
-            let again = SetTopicDefaults::requested(&listed).expect("as listed");
-            assert_eq!(CommandBody::SetTopicDefaults(again).level(), 9);
+            SetTopicDefaults::requested(&listed).expect("as listed");
         }
         let create =
             catalogue.with_defaults(&CreateTopic { name: "t".into(), ..CreateTopic::default() });

@@ -6,7 +6,7 @@
 use super::state::{DeletedTopic, Key};
 use super::{Catalogue, TopicInfo};
 use crate::changes::Changes;
-use crate::level::LEVEL_OF_DELETED_TOPICS;
+use crate::level::past;
 use dlog_core::{LogId, LogIndex, TopicId};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,7 +26,7 @@ pub enum DeletedObjects<'a> {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct DeletedTiered {
-    /// The first log that was created at [`LEVEL_OF_DELETED_TOPICS`]; 0 if all were.
+    /// The first log that was created at [`past::DELETED_TOPICS`]; 0 if all were.
     pub(super) first_log: LogId,
     /// By the index of their deletion. Copies of the catalogue share them.
     topics: Arc<BTreeMap<LogIndex, DeletedTopic>>,
@@ -70,7 +70,7 @@ impl Catalogue {
         };
         match self.deleted_tiered.topics.values().rev().find(has_log) {
             Some(topic) => Some(DeletedObjects::Of(TopicId(topic.topic), &topic.name)),
-            None if self.level < LEVEL_OF_DELETED_TOPICS || log < self.deleted_tiered.first_log => {
+            None if self.level < past::DELETED_TOPICS || log < self.deleted_tiered.first_log => {
                 Some(DeletedObjects::All)
             }
             None => None,

@@ -9,7 +9,7 @@
 use crate::catalogue::load::Load;
 use crate::catalogue::{Catalogue, NodeInfo};
 use crate::copyset::{Candidate, Copysets, Fnv, SCATTER_WIDTH_DEFAULT};
-use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_SHARES};
+use crate::level::{LEVEL_OF_SHARES, past};
 use dlog_core::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,7 +89,7 @@ pub fn copysets(catalogue: &Catalogue, replicas: u32) -> Copysets {
     let takers = catalogue.nodes().filter(|info| info.takes_replicas());
     let candidates: Vec<Candidate> =
         takers.map(|info| Candidate { node: info.node, rack: info.rack.clone() }).collect();
-    let generate = if catalogue.level() >= LEVEL_OF_RACKS {
+    let generate = if catalogue.level() >= past::RACKS {
         Copysets::generate
     } else {
         Copysets::generate_capped

@@ -4,7 +4,7 @@
 use super::state::{Key, MetadataValue, NodeValue, PartitionValue};
 use super::{AuditEntry, Catalogue, LoadError, PartitionInfo};
 use crate::changes::{Changes, StateKey};
-use crate::level::LEVEL_OF_RECOVERY_GAPS;
+use crate::level::past;
 use crate::node_state::NodeState;
 use dlog_core::limits::voter_count;
 use dlog_core::recovery_gaps::RecoveryGaps;
@@ -148,7 +148,7 @@ impl Recovery {
 
     fn edit_partition(&self, value: &mut PartitionValue, level: u32) {
         if let Some(gap) = self.gaps.get(&LogId(value.log))
-            && level >= LEVEL_OF_RECOVERY_GAPS
+            && level >= past::RECOVERY_GAPS
         {
             let mut gaps = RecoveryGaps::of_bounds(&value.gaps);
             gaps.push(gap.clone());

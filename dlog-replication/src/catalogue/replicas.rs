@@ -3,7 +3,6 @@
 
 use super::placement::PlacementError;
 use super::{Catalogue, REPLICAS_DEFAULT, TopicInfo, refuse_placement};
-use crate::level::LEVEL_OF_FIVE_COORDINATORS;
 use crate::outcome::{Rejection, RejectionCode};
 use dlog_core::LogKind;
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
@@ -14,9 +13,8 @@ impl Catalogue {
     /// the state of all consumer groups on that node alone, and five nodes wouldn't survive the
     /// loss of two.
     pub fn replicas_wanted(&self, topic: &TopicInfo) -> u32 {
-        let takes_five = || self.level >= LEVEL_OF_FIVE_COORDINATORS && self.nodes.takers() >= 5;
         match topic.first_log.kind() {
-            LogKind::Coordinator if takes_five() => 5,
+            LogKind::Coordinator if self.nodes.takers() >= 5 => 5,
             LogKind::Coordinator => self.replicas_default(),
             _ => topic.replicas,
         }
@@ -65,7 +63,6 @@ mod tests {
     fn a_new_number_is_stored_and_holds_for_added_partitions() {
         let mut catalogue = cluster(&["", "", ""]);
         create_topic(&mut catalogue, "a", 1, 1);
-        assert_eq!(change_replicas("a", 3).level(), 4);
         apply(&mut catalogue, change_replicas("a", 3));
         let add = AddPartitions { name: "a".into(), partitions: 2, ..AddPartitions::default() };
         apply(&mut catalogue, CommandBody::AddPartitions(add));

@@ -5,7 +5,6 @@
 
 use super::defaults::{MAY_CONTRADICT, takes_defaults};
 use super::{Catalogue, TopicInfo};
-use crate::level::LEVEL_OF_INHERITANCE;
 use crate::settings::{MIN_IN_SYNC, Setting, TopicSettings};
 use dlog_core::inherited::{INHERIT, VALUES};
 use std::collections::BTreeMap;
@@ -61,11 +60,7 @@ impl Catalogue {
     }
 
     fn resets_to_defaults(&self, topic: &TopicInfo) -> bool {
-        // Below that level the default would become the topic's own value, which tools reset again
-        // and again.
-        self.level >= LEVEL_OF_INHERITANCE
-            && takes_defaults(topic.name.as_str(), &topic.settings)
-            && !self.is_copy(topic)
+        takes_defaults(topic.name.as_str(), &topic.settings) && !self.is_copy(topic)
     }
 
     /// The defaults of the `resets`, without those that contradict the topic after the `changes`.
@@ -97,7 +92,7 @@ impl Catalogue {
     fn can_take(&self, topic: &TopicInfo, changes: &Config, defaults: &TopicSettings) -> bool {
         let mut changes = changes.clone();
         changes.extend(defaults.all_own().map(|(setting, value)| (setting.name.to_owned(), value)));
-        let parsed = topic.settings.changes(&changes, topic.replicas, self.level);
+        let parsed = topic.settings.changes(&changes, topic.replicas);
         let altered = parsed.and_then(|changes| topic.settings.altered(&changes));
         altered.is_ok_and(|settings| topic.with_settings(settings, self.level).is_ok())
     }
@@ -128,7 +123,7 @@ mod tests {
     fn alter(catalogue: &mut Catalogue, name: &str, config: &Config) {
         let topic = catalogue.topic_by_name(name).expect("it exists");
         let SettingChanges { settings, defaults, inherited } =
-            topic.settings.changes(config, topic.replicas, LEVEL).expect("valid");
+            topic.settings.changes(config, topic.replicas).expect("valid");
         let alter = AlterTopic {
             name: name.into(),
             settings: Some(settings),

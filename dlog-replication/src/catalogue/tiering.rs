@@ -8,7 +8,7 @@ use super::state::Key;
 use super::{Catalogue, TopicInfo};
 use crate::changes::Changes;
 use crate::command::SetTierStore;
-use crate::level::{LEVEL_OF_COMPACTION, LEVEL_OF_TIERING};
+use crate::level::past;
 use crate::outcome::{CommandOutcome, Rejection, RejectionCode};
 use crate::settings::{DISCARD, REMOTE_STORAGE, TopicSettings};
 use dlog_core::LogKind;
@@ -29,7 +29,7 @@ impl Catalogue {
         set: &SetTierStore,
         changes: &mut Changes,
     ) -> Result<CommandOutcome, Rejection> {
-        if self.level < LEVEL_OF_TIERING {
+        if self.level < past::TIERING {
             let message = "older versions have no tiering: first finish the upgrade, `dlog cluster \
                            finish-upgrade`";
             return Err(Rejection::new(RejectionCode::UnknownCommand, message));
@@ -82,8 +82,7 @@ impl TopicInfo {
         let name = &self.name;
         let compacts = settings.cleanup_policy().compacts();
         // Below that level the policy has no effect, and older versions don't store the flag.
-        let has_compacted =
-            self.settings.cleanup_policy().compacts() && level >= LEVEL_OF_COMPACTION;
+        let has_compacted = self.settings.cleanup_policy().compacts() && level >= past::COMPACTION;
         let left_compaction = self.left_compaction || (has_compacted && !compacts);
         if self.was_tiered && compacts {
             return refuse(format!(

@@ -182,7 +182,7 @@ pub(crate) fn check_create(
             format!("the name {name} is dlog's own; choose another"),
         );
     }
-    if level < 3 && name.as_str().starts_with(RESERVED_PREFIX) {
+    if level < crate::level::past::RESERVED_NAMES && name.as_str().starts_with(RESERVED_PREFIX) {
         let message = format!(
             "the name {name} begins with __, which older versions refuse: first finish the \
              upgrade, `dlog cluster finish-upgrade`"

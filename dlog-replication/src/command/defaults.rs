@@ -103,8 +103,7 @@ impl SetTopicDefaults {
         let expirations = Expirations::requested(&mut normal)?;
         let replication = ReplicationSettings::requested(&mut normal)?;
         // One replica meets every guarantee. The catalogue checks them against the real number.
-        let SettingChanges { settings, defaults, .. } =
-            SettingChanges::requested(&normal, 1, crate::LEVEL)?;
+        let SettingChanges { settings, defaults, .. } = SettingChanges::requested(&normal, 1)?;
         let removed = defaults;
         let only_first = false;
         Ok(SetTopicDefaults {

@@ -3,7 +3,6 @@
 use super::{Reason, Reasons};
 use crate::best_spread::BestSpread;
 use crate::catalogue::{Catalogue, PartitionInfo, TopicInfo};
-use crate::level::LEVEL_OF_RACKS;
 use dlog_core::{NodeId, text};
 use std::collections::BTreeSet;
 
@@ -19,7 +18,7 @@ pub(super) fn crowded(catalogue: &Catalogue) -> Vec<Reason> {
             "the metadata group's voters share racks{}",
             effect(best.racks.stopping(voters), "it")
         );
-        warnings.add(Reason::new(CODE, "group 0", detail, by_itself(catalogue)));
+        warnings.add(Reason::new(CODE, "group 0", detail, BY_ITSELF));
     }
     for topic in catalogue.topics() {
         if let Some(warning) = of_topic(catalogue, &best, topic) {
@@ -49,7 +48,7 @@ fn of_topic(catalogue: &Catalogue, best: &BestSpread, topic: &TopicInfo) -> Opti
     let placed =
         crowded.iter().find(|partition| partition.chosen && best.improves_on(&partition.nodes()));
     let next = placed.map_or_else(
-        || by_itself(catalogue).to_owned(),
+        || BY_ITSELF.to_owned(),
         |partition| {
             let place = format!("{}/{}", topic.name, partition.index);
             let command = text::command("dlog partition move", &[place], "--replicas NODES");
@@ -69,10 +68,5 @@ fn effect(stopping: Vec<&str>, stopped: &str) -> String {
     format!(", so the loss of rack {} would stop {stopped}", stopping.join(" or "))
 }
 
-fn by_itself(catalogue: &Catalogue) -> &'static str {
-    if catalogue.level() < LEVEL_OF_RACKS {
-        return "dlog moves them once the upgrade is finished: dlog cluster finish-upgrade";
-    }
-    "wait: dlog moves them while all nodes are up; dlog placement shows what each rack's loss \
-     would stop"
-}
+const BY_ITSELF: &str = "wait: dlog moves them while all nodes are up; dlog placement shows what \
+                         each rack's loss would stop";

@@ -122,12 +122,10 @@ fn topics_that_should_be_compacted_are_a_warning_until_the_upgrade_is_finished()
     assert!(health.is_healthy(), "{:?}", health.reasons);
     let told: Vec<(&str, &str)> =
         health.warnings.iter().map(|w| (w.code.as_str(), w.subject.as_str())).collect();
-    assert_eq!(told, [("topic_not_compacted", "kept"), ("topic_not_compacted", "both")]);
-    assert!(health.warnings[0].detail.contains("every record is kept"));
-    assert!(health.warnings[1].detail.contains("retention alone"));
+    assert_eq!(told, [("topic_not_compacted", "both"), ("topic_not_compacted", "kept")]);
     apply(
         &mut catalogue,
-        CommandBody::RaiseLevel(crate::RaiseLevel { level: crate::level::LEVEL_OF_COMPACTION }),
+        CommandBody::RaiseLevel(crate::RaiseLevel { level: crate::level::past::COMPACTION }),
     );
     assert_eq!(super::health(&catalogue, &well(&catalogue)).warnings, []);
 }

@@ -1,8 +1,7 @@
 //! Reasons about topics' settings and their number of replicas.
 
 use super::{Reason, Reasons};
-use crate::catalogue::{Catalogue, REPLICAS_DEFAULT, TopicInfo};
-use crate::level::{LEVEL_OF_BATCH_SETTINGS, LEVEL_OF_COMPACTION, LEVEL_OF_RESIZING};
+use crate::catalogue::{Catalogue, REPLICAS_DEFAULT};
 use dlog_core::text;
 
 /// Warnings for topics with one replica, once the cluster has enough nodes to survive the loss of
@@ -11,15 +10,12 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
     if catalogue.replicas_default() < REPLICAS_DEFAULT {
         return Vec::new();
     }
-    let first =
-        if catalogue.level() < LEVEL_OF_RESIZING { "finish the upgrade, then: " } else { "" };
     let flags = format!("--replicas {REPLICAS_DEFAULT} --wait");
     let mut warnings = Reasons::default();
     for info in catalogue.topics().filter(|info| catalogue.replicas_wanted(info) == 1) {
         let detail = "it has one replica: a partition stops with its node, and is lost with that \
                       node's disk";
-        let next =
-            format!("{first}{}", text::command("dlog topic alter", &[info.name.as_str()], &flags));
+        let next = text::command("dlog topic alter", &[info.name.as_str()], &flags);
         warnings.add(Reason::new("topic_single_replica", info.name.as_str(), detail, next));
     }
     warnings.finish()
@@ -27,8 +23,6 @@ pub(super) fn single_replica(catalogue: &Catalogue) -> Vec<Reason> {
 
 /// Warnings for settings that were stored before they had an effect.
 pub(super) fn inactive_settings(catalogue: &Catalogue) -> Vec<Reason> {
-    let first =
-        if catalogue.level() < LEVEL_OF_BATCH_SETTINGS { "finish the upgrade, then " } else { "" };
     let mut warnings = Reasons::default();
     for info in catalogue.topics() {
         for (name, value) in info.settings.inactive() {
@@ -40,32 +34,20 @@ pub(super) fn inactive_settings(catalogue: &Catalogue) -> Vec<Reason> {
                 &[info.name.as_str()],
                 &format!("--config {name}={value}"),
             );
-            let next = format!("{first}set it again if its readers can take such batches: {again}");
+            let next = format!("set it again if its readers can take such batches: {again}");
             warnings.add(Reason::new("topic_setting_inactive", info.name.as_str(), detail, next));
         }
     }
     warnings.finish()
 }
 
-/// Warnings for topics whose compaction waits for an upgrade to be finished. If retention doesn't
-/// delete records either, the disk fills up.
+/// Warnings for topics whose compaction waits for the operator.
 pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
-    if catalogue.level() >= LEVEL_OF_COMPACTION {
-        return Vec::new();
-    }
     let mut warnings = Reasons::default();
-    let compacted = |info: &&TopicInfo| info.settings.cleanup_policy().compacts();
-    for info in catalogue.topics().filter(compacted) {
-        let policy = info.settings.cleanup_policy();
-        let effect = if policy.deletes() {
-            "records are deleted by retention alone"
-        } else {
-            "every record is kept"
-        };
-        let detail =
-            format!("cleanup.policy is {policy}, but until the upgrade is finished {effect}");
+    for name in catalogue.topics_awaiting_compaction() {
+        let detail = "its cleanup.policy compacts, but it was never compacted";
         let next = "see which topics will lose records: dlog cluster finish-upgrade --dry-run";
-        warnings.add(Reason::new("topic_not_compacted", info.name.as_str(), detail, next));
+        warnings.add(Reason::new("topic_not_compacted", &name, detail, next));
     }
     warnings.finish()
 }
@@ -73,7 +55,7 @@ pub(super) fn not_compacted(catalogue: &Catalogue) -> Vec<Reason> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::{CommandBody, CreateCoordinators, RaiseLevel};
+    use crate::command::{CommandBody, CreateCoordinators};
     use crate::support_tests::{apply, change_replicas, cluster, create_topic, register};
 
     #[test]
@@ -88,11 +70,6 @@ mod tests {
             assert!(told(&catalogue).is_empty(), "no more replicas would help");
             apply(&mut catalogue, CommandBody::RegisterNode(register(node, "")));
         }
-        assert_eq!(
-            told(&catalogue),
-            ["finish the upgrade, then: dlog topic alter a --replicas 3 --wait"]
-        );
-        apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RESIZING }));
         assert_eq!(told(&catalogue), ["dlog topic alter a --replicas 3 --wait"]);
         apply(&mut catalogue, change_replicas("a", 3));
         assert!(told(&catalogue).is_empty());

@@ -131,7 +131,7 @@ impl Balancer {
         let Leadership { log, term, .. } = *leadership;
         let partition = catalogue.partition_of_log(log);
         let chosen = partition.filter(|it| it.chosen).map(|it| it.preferred);
-        // A node of version 0.8 sends no order, and neither does a move.
+        // A move sends no order.
         if let Some(chosen) = chosen
             && before.is_some_and(|before| before.chosen != Some(chosen))
         {

@@ -38,7 +38,7 @@ impl Conditions {
         let leaders = &leaders & &running;
         let condition = |node: NodeId, state: &PeerState| Condition {
             is_behind: state.is_behind,
-            checks: state.checks.unwrap_or_default(),
+            checks: state.checks,
             missed_nodes: running.difference(&state.reaches).count(),
             missed_leaders: leaders.difference(&state.reaches).count(),
             is_blocked: blocked.contains(&node),
@@ -55,7 +55,7 @@ impl Conditions {
         let mut conditions = Conditions::well(catalogue);
         let certain = |check| if check == Check::Failed { check } else { Check::Passed };
         for (node, condition) in &mut conditions.nodes {
-            let told = connectivity.state_of(*node).and_then(|state| state.checks);
+            let told = connectivity.state_of(*node).map(|state| state.checks);
             let Checks { index, store, clock } = told.unwrap_or_default();
             condition.checks =
                 Checks { index: certain(index), store: certain(store), clock: certain(clock) };

@@ -9,7 +9,6 @@ use super::{Reason, in_order, preferred, stand_ins};
 use crate::catalogue::{Catalogue, PartitionInfo};
 use crate::connectivity::Check;
 use crate::leader_racks::LeaderRacks;
-use crate::level::LEVEL_OF_FITNESS;
 use crate::quorum::majority;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{LogId, LogIndex, ReplicaId, Term};
@@ -34,15 +33,6 @@ const OF_COORDINATORS: &[Reason] = &[
     Reason::MissesLeaders,
     Reason::LinkDown,
     Reason::ClockDiffers,
-    Reason::Rack,
-    Reason::NotPreferred,
-];
-/// A leader of version 0.8 would undo a transfer for any other reason.
-const OF_VERSION_0_8: &[Reason] = &[
-    Reason::Drained,
-    Reason::MetadataBehind,
-    Reason::LinkDown,
-    Reason::IndexFailed,
     Reason::Rack,
     Reason::NotPreferred,
 ];
@@ -110,7 +100,6 @@ impl<'a> Fitness<'a> {
         let reasons = match partition {
             None if log == LogId::GROUP_ZERO => OF_METADATA,
             None => return None,
-            Some(_) if catalogue.level() < LEVEL_OF_FITNESS => OF_VERSION_0_8,
             Some(_) if log.has_state() => OF_COORDINATORS,
             Some(_) => OF_PARTITIONS,
         };
@@ -132,10 +121,6 @@ impl<'a> Fitness<'a> {
     /// The replica that leads if all are equally fit. The metadata group has none.
     pub fn preferred(&self) -> Option<ReplicaId> {
         self.preferred
-    }
-
-    pub fn is_table(&self) -> bool {
-        self.is_table
     }
 
     /// The transfer to the fittest follower, if one is fitter than the leader.
@@ -219,13 +204,6 @@ impl<'a> Fitness<'a> {
 
     /// Why a fitter replica isn't worth a transfer for this reason.
     fn objection(&self, replica: ReplicaId, reason: Reason) -> Option<Reason> {
-        let lacks_index = |it| self.weight(Reason::IndexFailed, it);
-        // Version 0.8 passes a table on for its index, whatever else speaks for the node.
-        if self.reasons == OF_VERSION_0_8
-            && lacks_index(replica) > lacks_index(self.leadership.leader)
-        {
-            return Some(Reason::IndexFailed);
-        }
         if self.condition(replica).is_blocked && reason != Reason::Drained {
             return Some(Reason::LinkBlocked);
         }

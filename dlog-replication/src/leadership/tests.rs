@@ -6,9 +6,8 @@ use crate::command::{
     SetTierStore, SetTopicDefaults,
 };
 use crate::connectivity::{Check, Checks, Connectivity, PeerState};
-use crate::level::{LEVEL, LEVEL_OF_FITNESS};
 use crate::node_state::NodeState;
-use crate::planner::tests::{founded_at, settle};
+use crate::planner::tests::{founded, settle};
 use crate::settings::{LEADER_RACKS, TopicSettings};
 use crate::support_tests::{apply, cluster, create, create_topic};
 use dlog_core::{LogIndex, MonotonicTime, NodeId, Term};
@@ -35,8 +34,8 @@ impl Cluster {
     }
 
     /// With coordinators, and the topics `plain`, `table` and `tiered` of `count` partitions.
-    fn at_level(level: u32, count: u32) -> Cluster {
-        let mut catalogue = founded_at(level, &vec![""; count as usize]);
+    fn with_nodes(count: u32) -> Cluster {
+        let mut catalogue = founded(&vec![""; count as usize]);
         apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators::default()));
         apply(&mut catalogue, CommandBody::SetTierStore(SetTierStore::new(7)));
         for (name, settings) in [
@@ -69,7 +68,7 @@ impl Cluster {
         let state = |of: NodeId| PeerState {
             reaches: self.reaches(of),
             leaders: &leaders & &self.reaches(of),
-            checks: self.checks.get(&of.0).copied(),
+            checks: self.checks.get(&of.0).copied().unwrap_or_default(),
             ..PeerState::default()
         };
         let peers = self.reaches(node).into_iter().filter(|peer| *peer != node);
@@ -171,19 +170,16 @@ fn set(catalogue: &mut Catalogue, node: u32, state: NodeState) {
 
 #[test]
 fn a_fault_takes_the_logs_that_depend_on_it_and_they_return() {
-    for (level, checks, kept) in [
-        (LEVEL, NO_INDEX, [true, false, true, true]),
-        (LEVEL, NO_STORE, [true, true, false, true]),
-        (LEVEL, WRONG_CLOCK, [false; 4]),
-        (LEVEL_OF_FITNESS - 1, NO_INDEX, [true, false, true, true]),
-        (LEVEL_OF_FITNESS - 1, NO_STORE, [true; 4]),
-        (LEVEL_OF_FITNESS - 1, WRONG_CLOCK, [true; 4]),
+    for (checks, kept) in [
+        (NO_INDEX, [true, false, true, true]),
+        (NO_STORE, [true, true, false, true]),
+        (WRONG_CLOCK, [false; 4]),
     ] {
-        let mut cluster = Cluster::at_level(level, 3);
+        let mut cluster = Cluster::with_nodes(3);
         cluster.fail(1, checks);
         let moved = cluster.run(2);
         let leads = ["plain", "table", "tiered", COORDINATORS].map(|it| cluster.led(it)[0] > 0);
-        assert_eq!((leads, cluster.run(60)), (kept, 0), "{checks:?} at level {level}");
+        assert_eq!((leads, cluster.run(60)), (kept, 0), "{checks:?}");
         let now = cluster.now;
         let displaced = cluster.balancers.values().flat_map(|it| it.displaced(now));
         assert_eq!(BTreeSet::from_iter(displaced).len(), moved.min(1));
@@ -194,7 +190,7 @@ fn a_fault_takes_the_logs_that_depend_on_it_and_they_return() {
 
 #[test]
 fn a_store_that_is_down_for_all_moves_nothing() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     for store in [Check::Unknown, Check::Failed, Check::Unknown, Check::Passed] {
         for node in 1..=3 {
             cluster.fail(node, Checks { store, ..WELL });
@@ -205,7 +201,7 @@ fn a_store_that_is_down_for_all_moves_nothing() {
 
 #[test]
 fn a_wrong_clock_loses_all_its_logs_at_once() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     cluster.fail(1, WRONG_CLOCK);
     assert!(cluster.run(1) > 8);
     assert_eq!(cluster.led(COORDINATORS)[0], 0);
@@ -213,7 +209,7 @@ fn a_wrong_clock_loses_all_its_logs_at_once() {
 
 #[test]
 fn a_cut_link_gives_a_wrong_clock_only_the_coordinators() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     cluster.cuts = vec![(1, 2)];
     cluster.run(1);
     assert_eq!(cluster.led("plain"), [0, 0, 3]);
@@ -224,7 +220,7 @@ fn a_cut_link_gives_a_wrong_clock_only_the_coordinators() {
 
 #[test]
 fn the_coordinators_of_a_chain_go_to_the_node_that_reaches_all_leaders() {
-    let mut cluster = Cluster::at_level(LEVEL, 5);
+    let mut cluster = Cluster::with_nodes(5);
     cluster.cuts = vec![(1, 3), (1, 4), (1, 5), (2, 4), (2, 5), (3, 5)];
     cluster.run(10);
     assert_eq!(cluster.led(COORDINATORS), [0, 0, 32, 0, 0]);
@@ -232,7 +228,7 @@ fn the_coordinators_of_a_chain_go_to_the_node_that_reaches_all_leaders() {
 
 #[test]
 fn a_node_that_is_only_slow_to_notice_an_end_gets_no_leadership() {
-    let cluster = Cluster { cuts: vec![(1, 3)], ..Cluster::at_level(LEVEL, 3) };
+    let cluster = Cluster { cuts: vec![(1, 3)], ..Cluster::with_nodes(3) };
     let leadership = cluster.leadership(cluster.of_first(1).0);
     for (has_cut_link, reason) in [(false, None), (true, Some(Reason::LinkDown))] {
         let conditions = Conditions { has_cut_link, ..cluster.conditions(NodeId(1)) };
@@ -243,7 +239,7 @@ fn a_node_that_is_only_slow_to_notice_an_end_gets_no_leadership() {
 
 #[test]
 fn each_repeated_loss_doubles_the_wait_until_the_node_has_been_stable() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     let wait = |cluster: &mut Cluster| {
         cluster.lose();
         cluster.seconds_until_transfer() - 1
@@ -255,7 +251,7 @@ fn each_repeated_loss_doubles_the_wait_until_the_node_has_been_stable() {
 
 #[test]
 fn the_first_loss_of_a_leadership_that_was_given_is_no_repeat() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     cluster.run(1);
     let (log, first) = cluster.of_first(1);
     let partition = cluster.catalogue.partition_of_log(log).expect("a partition");
@@ -268,7 +264,7 @@ fn the_first_loss_of_a_leadership_that_was_given_is_no_repeat() {
 
 #[test]
 fn a_flapping_link_stops_moving_leaderships() {
-    let mut cluster = Cluster::at_level(LEVEL, 3);
+    let mut cluster = Cluster::with_nodes(3);
     let flaps = [(); 10].map(|()| {
         cluster.cuts = vec![(1, 3)];
         let away = cluster.run(8);
@@ -281,7 +277,7 @@ fn a_flapping_link_stops_moving_leaderships() {
 #[test]
 fn a_new_address_delays_the_balance_but_no_order_and_no_drain() {
     let with_new_address = || {
-        let mut cluster = Cluster::at_level(LEVEL, 3);
+        let mut cluster = Cluster::with_nodes(3);
         for last in [1, 2] {
             cluster.second().note_address(NodeId(1), [10, 0, 0, last].into(), MonotonicTime(0));
         }
@@ -311,7 +307,7 @@ fn a_new_address_delays_the_balance_but_no_order_and_no_drain() {
 
 #[test]
 fn a_node_that_catches_up_waits_only_while_it_advances() {
-    let cluster = Cluster::at_level(LEVEL, 3);
+    let cluster = Cluster::with_nodes(3);
     let (log, leader) = cluster.of_first(2);
     let first = cluster.of_first(1).1;
     let follower = Follower { replica: first, in_sync: true, has_room: true, matched: LogIndex(1) };
@@ -367,7 +363,6 @@ fn leaders_share_the_first_rack_that_can_lead_and_a_topics_own_racks_win() {
         let settings = TopicSettings::parse([format!("{LEADER_RACKS}={own}")]).ok();
         let alter = AlterTopic { name: "a".into(), settings, ..AlterTopic::default() };
         let alter = CommandBody::AlterTopic(alter);
-        assert_eq!(alter.level(), 9);
         apply(&mut catalogue, alter);
         assert_eq!(settled(&catalogue), counts);
     }
@@ -387,12 +382,11 @@ proptest! {
 
     #[test]
     fn leaderships_come_to_rest_under_any_faults(
-        level in LEVEL_OF_FITNESS - 1..=LEVEL,
         cuts in prop::collection::vec((1..=5u32, 1..=5u32), 0..6),
         checks in prop::collection::btree_map(1..=5u32, any_checks(), 0..5),
         drained in prop::option::of(1..=5u32),
     ) {
-        let mut cluster = Cluster { cuts, checks, ..Cluster::at_level(level, 5) };
+        let mut cluster = Cluster { cuts, checks, ..Cluster::with_nodes(5) };
         drained.into_iter().for_each(|node| set(&mut cluster.catalogue, node, NodeState::Draining));
         cluster.run(30);
         prop_assert_eq!(cluster.run(30), 0);

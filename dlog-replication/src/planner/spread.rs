@@ -9,7 +9,7 @@
 use super::{Planner, Room};
 use crate::best_spread::BestSpread;
 use crate::catalogue::PartitionInfo;
-use crate::level::{LEVEL_OF_RACKS, LEVEL_OF_SHARES, LEVEL_OF_TOPIC_SPREAD};
+use crate::level::LEVEL_OF_SHARES;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::{NodeId, ReplicaId};
 use std::cmp::Reverse;
@@ -37,9 +37,7 @@ impl Planner<'_> {
         if !self.catalogue.nodes().all(|info| is_well(info.node)) {
             return;
         }
-        if self.catalogue.level() >= LEVEL_OF_RACKS {
-            self.spread_over_racks();
-        }
+        self.spread_over_racks();
         if self.catalogue.level() >= LEVEL_OF_SHARES {
             while self.under_way < self.at_once && self.spread_topic() {}
             if self.steps.is_empty() {
@@ -48,13 +46,8 @@ impl Planner<'_> {
         } else {
             while self.under_way < self.at_once && self.spread_replica() {}
         }
-        if !self.steps.is_empty() {
-            return;
-        }
-        if self.catalogue.level() >= LEVEL_OF_TOPIC_SPREAD {
+        if self.steps.is_empty() {
             self.spread_leaders();
-        } else {
-            while self.steps.len() < self.at_once && self.spread_leadership() {}
         }
     }
 
@@ -164,33 +157,5 @@ impl Planner<'_> {
         };
         free.is_none_or(fits_disk)
             && replicas_max.is_none_or(|most| self.load.replicas(node) < most)
-    }
-
-    /// Moves the leadership of one partition by the totals alone. A planner of version 0.8 would
-    /// undo any other rule.
-    fn spread_leadership(&mut self) -> bool {
-        let loads = self.loads(|node| self.load.leaderships(node));
-        let slack = slack(&loads);
-        for (most, from) in loads.iter().rev() {
-            let few = || {
-                loads.iter().take_while(|(least, _)| least + slack < *most).map(|(_, node)| *node)
-            };
-            let mut led = self
-                .catalogue
-                .replicas_on(*from)
-                .filter(|(replica, partition)| partition.preferred == *replica);
-            let found = led.find_map(|(_, partition)| {
-                let to = few().find(|node| {
-                    partition.replica_on(*node).is_some() && self.catalogue.may_lead(*node)
-                })?;
-                self.is_free(partition).then_some((partition, to))
-            });
-            if let Some((partition, to)) = found {
-                let nodes = partition.intended.iter().map(|replica| replica.node()).collect();
-                self.arrange(partition, nodes, to);
-                return true;
-            }
-        }
-        false
     }
 }

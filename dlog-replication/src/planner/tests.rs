@@ -19,7 +19,7 @@ fn is_complete(forecast: &Forecast) -> bool {
 }
 
 /// A founded cluster whose nodes stand in these racks.
-fn founded(racks: &[&str]) -> Catalogue {
+pub(crate) fn founded(racks: &[&str]) -> Catalogue {
     founded_at(crate::LEVEL, racks)
 }
 

@@ -5,7 +5,7 @@
 //! doesn't turn them on. They are *inactive* until they are set at level 7.
 
 use super::{Setting, TopicSettings};
-use crate::level::LEVEL_OF_BATCH_SETTINGS;
+use crate::level::past;
 use dlog_core::limits::STANDARD_BATCH_BYTES_MAX;
 use dlog_core::{Codec, SizeClass};
 
@@ -50,7 +50,7 @@ impl TopicSettings {
     #[must_use]
     pub fn activated(mut self, changed: &TopicSettings, level: u32) -> TopicSettings {
         let is_active = |name: &&str| {
-            level >= LEVEL_OF_BATCH_SETTINGS
+            level >= past::BATCH_SETTINGS
                 && (self.is_activated(name) || changed.text(name) == self.text(name))
         };
         self.activated = self.needing_activation().filter(is_active).map(str::to_owned).collect();
@@ -101,8 +101,8 @@ mod tests {
     use crate::settings::SettingChanges;
 
     fn alter(settings: &TopicSettings, level: u32, key: &str, value: &str) -> TopicSettings {
-        let changes = SettingChanges::requested(&[(key.into(), value.into())].into(), 1, level)
-            .expect("valid");
+        let changes =
+            SettingChanges::requested(&[(key.into(), value.into())].into(), 1).expect("valid");
         settings.altered(&changes).expect("valid").activated(&changes.settings, level)
     }
 

@@ -78,7 +78,6 @@ impl TopicSettings {
         &self,
         config: &BTreeMap<String, String>,
         replicas: u32,
-        level: u32,
     ) -> Result<SettingChanges, SettingError> {
         let mut config = config.clone();
         let mut inherited = Vec::new();
@@ -91,7 +90,7 @@ impl TopicSettings {
             *value = source.inherited(setting).unwrap_or_default();
             inherited.extend((!value.is_empty()).then(|| setting.name.to_owned()));
         }
-        Ok(SettingChanges { inherited, ..SettingChanges::requested(&config, replicas, level)? })
+        Ok(SettingChanges { inherited, ..SettingChanges::requested(&config, replicas)? })
     }
 }
 
@@ -119,16 +118,15 @@ mod tests {
         ] {
             let config =
                 change.map(|value| (key.to_owned(), value.to_owned())).into_iter().collect();
-            settings = settings
-                .altered(&settings.changes(&config, 1, crate::LEVEL).expect("valid"))
-                .expect("valid");
+            settings =
+                settings.altered(&settings.changes(&config, 1).expect("valid")).expect("valid");
             let setting = Setting::named(key).expect("known");
             assert_eq!(
                 (&*settings.value(setting), settings.is_inherited(setting)),
                 (value, is_inherited),
                 "{key} {change:?}"
             );
-            assert_eq!(inherited::has(&settings.listed(crate::LEVEL), key), is_inherited);
+            assert_eq!(inherited::has(&settings.listed(), key), is_inherited);
         }
     }
 }

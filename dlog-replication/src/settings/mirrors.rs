@@ -83,14 +83,11 @@ impl TopicSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LEVEL;
 
     fn alter(settings: &TopicSettings, pairs: &str) -> TopicSettings {
         let pairs = pairs.split(' ').filter_map(|pair| pair.split_once('='));
         let config = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        settings
-            .altered(&SettingChanges::requested(&config, 1, LEVEL).expect("valid"))
-            .expect("valid")
+        settings.altered(&SettingChanges::requested(&config, 1).expect("valid")).expect("valid")
     }
 
     #[test]

@@ -1,21 +1,18 @@
-//! The protobuf form of a topic's settings, and the level that it needs.
+//! The protobuf form of a topic's settings.
 //!
 //! Eight settings have a field of their own, which holds the values that versions before 0.3
-//! accept. All other settings and values are stored as text, from level 4 on.
+//! accept. All other settings and values are stored as text.
 
-use super::table::{SETTINGS, SYNCED, Setting};
+use super::table::{SETTINGS, Setting};
 use super::values::{Number, UNLIMITED, Values};
-use super::{CleanupPolicy, DISCARD, MAX_BATCH_BYTES, MIN_IN_SYNC, SettingError};
-use crate::level::{LEVEL_OF_COPIES, LEVEL_OF_COPY_NOTES, LEVEL_OF_FNV, LEVEL_OF_TABLES};
+use super::{DISCARD, MAX_BATCH_BYTES, SettingError};
 use dlog_core::batch::TimestampType;
 use dlog_core::partitioner::Partitioner;
 use dlog_core::table::PARTITIONER;
-use dlog_core::{SizeClass, copy, inherited};
+use dlog_core::{SizeClass, copy};
 use prost::Message;
 use std::collections::BTreeMap;
 
-/// The level that `further` needs.
-const LEVEL_OF_TEXTS: u32 = 4;
 /// Stands in a field for no limit, or for 0 in a setting that can't be unlimited.
 const SPECIAL: u64 = u64::MAX;
 /// The policies by their stored number, from 1.
@@ -38,7 +35,6 @@ pub struct TopicSettings {
     retention_bytes: u64,
     #[prost(uint64, tag = "5")]
     retention_ms: u64,
-    /// This field and the next two need level 3.
     #[prost(uint64, tag = "6")]
     cleanup_policy: u64,
     #[prost(uint64, tag = "7")]
@@ -54,23 +50,6 @@ pub struct TopicSettings {
 }
 
 impl Setting {
-    /// The level from which all nodes know it.
-    pub(super) fn level(&self) -> u32 {
-        match self.field {
-            Some(..=5) => 0,
-            Some(_) => 3,
-            None if self.is_of_kafka_4_4 => crate::level::LEVEL_OF_KAFKA_4_4,
-            None if self.name == super::LEADER_RACKS => crate::level::LEVEL_OF_RACKS,
-            None if self.name == PARTITIONER => LEVEL_OF_TABLES,
-            None if self.name == super::PROTECTED => crate::level::LEVEL_OF_PROTECTION,
-            None if self.name == copy::OWN => LEVEL_OF_COPY_NOTES,
-            None if self.name == copy::PROTECTED => crate::level::LEVEL_OF_MIRRORED_PROTECTION,
-            None if inherited::SETTINGS.contains(&self.name) => crate::level::LEVEL_OF_INHERITANCE,
-            None if self.is_of_mirror() => LEVEL_OF_COPIES,
-            None => LEVEL_OF_TEXTS,
-        }
-    }
-
     /// The number for a value in the setting's own field, if that can hold it.
     fn encode(&self, value: &str) -> Option<u64> {
         let from_1 = |at: usize| at as u64 + 1;
@@ -210,57 +189,8 @@ impl TopicSettings {
         Ok(())
     }
 
-    fn level_needed(&self, setting: &Setting) -> u32 {
-        if setting.name == PARTITIONER && self.partitioner() == Some(Partitioner::Fnv1a) {
-            return LEVEL_OF_FNV;
-        }
-        if self.further.contains_key(setting.name) {
-            LEVEL_OF_TEXTS.max(setting.level())
-        } else {
-            setting.level()
-        }
+    /// Whether a setting is stored as text.
+    pub(crate) fn has_texts(&self) -> bool {
+        !self.further.is_empty()
     }
-
-    /// Replaces a value that a cluster of this level can't store with one that means the same, or
-    /// leaves it out if it asks for nothing. So all that the older version accepts is still
-    /// accepted. Returns whether the setting can be stored now.
-    pub(super) fn fit_to_level(&mut self, setting: &Setting, level: u32) -> bool {
-        if self.level_needed(setting) <= level {
-            return true;
-        }
-        let value = self.value(setting);
-        let same = match setting.values {
-            Values::Policy => CleanupPolicy::of(&value).to_string(),
-            _ => setting
-                .values
-                .beyond_limit(&value)
-                .filter(|limit| limit == UNLIMITED)
-                .unwrap_or(value),
-        };
-        // Without the notes on inherited values, a restored topic has those as its own.
-        let is_met_anyway = setting.ignored == Some(SYNCED)
-            || setting.name == MIN_IN_SYNC
-            || inherited::SETTINGS.contains(&setting.name);
-        if setting.level() > level && (is_met_anyway || same == setting.values.default_text()) {
-            self.put(setting, None);
-            return true;
-        }
-        self.put(setting, Some(same));
-        self.level_needed(setting) <= level
-    }
-}
-
-/// The level that a command with these settings needs. `defaults` has the names of the settings
-/// that get their defaults again.
-pub(crate) fn level_of(settings: Option<&TopicSettings>, defaults: &[String]) -> u32 {
-    let set = settings
-        .into_iter()
-        .flat_map(|all| all.all_own().map(|(setting, _)| all.level_needed(setting)));
-    // Older versions know a setting only by dlog's name.
-    let level = |name: &String| {
-        Setting::named(name).map_or(0, |setting| {
-            if setting.name == name { setting.level() } else { LEVEL_OF_TEXTS }
-        })
-    };
-    set.chain(defaults.iter().map(level)).max().unwrap_or(0)
 }

@@ -28,8 +28,6 @@ pub struct Setting {
     pub is_hidden: bool,
     /// The protobuf tag of a field of its own, which versions before 0.3 know.
     pub(super) field: Option<usize>,
-    /// Whether Kafka 4.4 has added it. Versions before 0.8 can't store those.
-    pub(super) is_of_kafka_4_4: bool,
 }
 
 const INT: i64 = i32::MAX as i64;
@@ -126,18 +124,11 @@ pub static SETTINGS: [Setting; 51] = [
         .broker("log.local.retention.ms"),
     switch("remote.log.copy.disable", false).ignored(ONE_SWITCH),
     switch("remote.log.delete.on.disable", false).ignored(ONE_SWITCH),
-    size("remote.copy.lag.bytes", -1, LONG, -1)
-        .broker("log.remote.copy.lag.bytes")
-        .ignored(NO_LAG)
-        .of_kafka_4_4(),
-    time("remote.copy.lag.ms", -1, LONG, 0)
-        .broker("log.remote.copy.lag.ms")
-        .ignored(NO_LAG)
-        .of_kafka_4_4(),
+    size("remote.copy.lag.bytes", -1, LONG, -1).broker("log.remote.copy.lag.bytes").ignored(NO_LAG),
+    time("remote.copy.lag.ms", -1, LONG, 0).broker("log.remote.copy.lag.ms").ignored(NO_LAG),
     // Queues.
     switch("errors.deadletterqueue.group.enable", false)
-        .ignored("whoever may write to a topic may make it a dead-letter topic")
-        .of_kafka_4_4(),
+        .ignored("whoever may write to a topic may make it a dead-letter topic"),
     // Replication and durability.
     count(MIN_IN_SYNC, 1, INT, 1)
         .broker(MIN_IN_SYNC)
@@ -157,8 +148,7 @@ pub static SETTINGS: [Setting; 51] = [
         .ignored(ONE_LEVEL),
     size("max.decompressed.message.bytes", 1, INT - 8, INT - 8)
         .broker("max.decompressed.message.bytes")
-        .ignored("dlog has fixed limits on the size of decompressed records")
-        .of_kafka_4_4(),
+        .ignored("dlog has fixed limits on the size of decompressed records"),
     time("message.timestamp.after.max.ms", 0, LONG, LONG)
         .broker("log.message.timestamp.after.max.ms")
         .ignored(ANY_TIME),
@@ -199,7 +189,6 @@ const fn new(name: &'static str, values: Values) -> Setting {
         ignored: None,
         is_hidden: false,
         field: None,
-        is_of_kafka_4_4: false,
     }
 }
 
@@ -270,10 +259,6 @@ impl Setting {
 
     const fn hidden(self) -> Setting {
         Setting { is_hidden: true, ..self }
-    }
-
-    const fn of_kafka_4_4(self) -> Setting {
-        Setting { is_of_kafka_4_4: true, ..self }
     }
 
     const fn field(self, tag: usize) -> Setting {

@@ -1,7 +1,6 @@
 //! Tests of a topic's settings.
 
 use super::*;
-use crate::LEVEL;
 use dlog_core::batch::TimestampType;
 use proptest::prelude::*;
 use prost::Message;
@@ -16,7 +15,7 @@ fn config(pairs: &[&str]) -> BTreeMap<String, String> {
 }
 
 fn changes(pairs: &[&str]) -> Result<SettingChanges, SettingError> {
-    SettingChanges::requested(&config(pairs), 3, LEVEL)
+    SettingChanges::requested(&config(pairs), 3)
 }
 
 #[test]
@@ -35,7 +34,7 @@ fn defaults_hold_where_nothing_is_set() {
         (settings.local_retention_bytes(), settings.local_retention_ms()),
         (None, Some(86_400_000))
     );
-    let mut listed = config(&[
+    let listed = config(&[
         "cleanup.policy=delete",
         "delete.retention.ms=86400000",
         "max.batch.bytes=1048588",
@@ -44,9 +43,6 @@ fn defaults_hold_where_nothing_is_set() {
         "retention.ms=unlimited",
         "segment.bytes=67108864",
         "timestamp.type=create",
-    ]);
-    assert_eq!(settings.listed(3), listed, "a backup must name only what the older version knows");
-    listed.extend(config(&[
         "local.retention.bytes=unlimited",
         "local.retention.ms=86400000",
         "max.compaction.lag.ms=unlimited",
@@ -54,8 +50,8 @@ fn defaults_hold_where_nothing_is_set() {
         "remote.storage.enable=false",
         "retention.discard=old",
         "segment.ms=unlimited",
-    ]));
-    assert_eq!(settings.listed(4), listed);
+    ]);
+    assert_eq!(settings.listed(), listed);
 }
 
 #[test]
@@ -66,9 +62,6 @@ fn a_size_either_deletes_or_refuses() {
     };
     assert_eq!(sizes("retention.discard=old"), (Some(1 << 20), None));
     assert_eq!(sizes("retention.discard=new"), (None, Some(1 << 20)));
-    let at_level_3 = |discard| TopicSettings::requested(&config(&[discard]), 3, 3);
-    assert_eq!(at_level_3("retention.discard=old"), Ok(TopicSettings::default()));
-    assert!(matches!(at_level_3("retention.discard=new"), Err(SettingError::Level { .. })));
 }
 
 #[test]
@@ -119,7 +112,7 @@ fn equal_values_have_one_text() {
         ("local.retention.ms", "-2", "-2"),
     ] {
         let settings = parsed(&[&format!("{key}={given}")]);
-        assert_eq!(settings.listed(LEVEL)[key], normal);
+        assert_eq!(settings.listed()[key], normal);
         assert_eq!(settings.validate(), Ok(()));
     }
 }
@@ -136,7 +129,7 @@ fn a_value_beyond_a_limit_reads_back_and_acts_as_the_limit() {
     assert_eq!((settings.max_batch_bytes(), settings.segment_bytes()), (8 << 20, 1 << 20));
     assert_eq!(parsed(&given[3..]).segment_bytes(), 1 << 30);
     assert_eq!((settings.retention_bytes(), settings.retention_ms()), (Some(1024), Some(1)));
-    assert!(config(&given).iter().all(|(key, value)| settings.listed(LEVEL)[key] == *value));
+    assert!(config(&given).iter().all(|(key, value)| settings.listed()[key] == *value));
     assert!(settings.notes()["max.batch.bytes"].starts_with("acts as 8388608 until"));
     let endless = parsed(&["retention.bytes=-7", "retention.ms=9223372036854775807"]);
     assert_eq!((endless.retention_bytes(), endless.retention_ms()), (None, None));
@@ -166,7 +159,7 @@ fn retention_needs_a_policy_that_deletes() {
             "retention.ms=7d",
             "retention.bytes=1GiB",
         ]);
-        assert_eq!(settings.listed(LEVEL)["retention.ms"], "604800000", "shown as it was set");
+        assert_eq!(settings.listed()["retention.ms"], "604800000", "shown as it was set");
         (
             settings.cleanup_policy(),
             settings.retention_ms().is_some(),
@@ -183,7 +176,7 @@ fn retention_needs_a_policy_that_deletes() {
 
 #[test]
 fn guarantees_that_dlog_does_not_give_are_refused() {
-    let asks = |pair: &str, replicas| TopicSettings::requested(&config(&[pair]), replicas, LEVEL);
+    let asks = |pair: &str, replicas| TopicSettings::requested(&config(&[pair]), replicas);
     let accepted = |replicas| {
         Vec::from_iter(
             (1..=5)
@@ -217,71 +210,6 @@ fn local_retention_takes_the_values_of_retention_and_minus_two() {
         assert_eq!(local(unlimited, unlimited), (None, None));
     }
     assert!(parsed(&["remote.storage.enable=True"]).remote_storage());
-}
-
-#[test]
-fn older_nodes_get_no_setting_of_tiering() {
-    let at_level_3 = |pairs: &[&str]| TopicSettings::requested(&config(pairs), 3, 3);
-    let defaults =
-        ["remote.storage.enable=false", "local.retention.bytes=-2", "local.retention.ms=1d"];
-    assert_eq!(at_level_3(&defaults), Ok(TopicSettings::default()));
-    for pair in
-        ["remote.storage.enable=true", "local.retention.bytes=1GiB", "local.retention.ms=1h"]
-    {
-        assert!(matches!(at_level_3(&[pair]), Err(SettingError::Level { .. })), "{pair}");
-    }
-}
-
-#[test]
-fn older_nodes_get_only_what_they_know() {
-    let at = |level, pairs: &[&str]| TopicSettings::requested(&config(pairs), 3, level);
-    let defaults = [
-        "cleanup.policy=delete",
-        "min.compaction.lag.ms=0",
-        "segment.ms=unlimited",
-        "retention.ms=7d",
-    ];
-    assert_eq!(at(2, &defaults), Ok(parsed(&["retention.ms=7d"])));
-    assert_eq!(
-        at(3, &defaults),
-        Ok(parsed(&["cleanup.policy=delete", "min.compaction.lag.ms=0", "retention.ms=7d"]))
-    );
-    assert_eq!(at(4, &defaults), Ok(parsed(&defaults)));
-    let as_before = [
-        "cleanup.policy=delete,compact",
-        "retention.ms=9223372036854775807",
-        "flush.ms=9",
-        "preallocate=false",
-    ];
-    assert_eq!(
-        at(3, &as_before),
-        Ok(parsed(&["cleanup.policy=compact,delete", "retention.ms=unlimited"]))
-    );
-    assert_eq!(at(3, &["min.insync.replicas=2"]), Ok(TopicSettings::default()));
-    for pair in [
-        "segment.ms=5",
-        "compression.type=lz4",
-        "retention.ms=0",
-        "max.message.bytes=5",
-        "cleanup.policy=none",
-    ] {
-        let said = at(3, &[pair]).expect_err(pair).to_string();
-        assert!(
-            said.starts_with(pair.split('=').next().expect("a key"))
-                && said.contains("finish-upgrade"),
-            "{said}"
-        );
-        assert_eq!(level_of(Some(&parsed(&[pair])), &[]), 4);
-    }
-    assert!(at(2, &["cleanup.policy=compact"]).is_err());
-    let reset = |name: &str| level_of(None, &[name.to_owned()]);
-    assert_eq!(
-        ["retention.ms", "cleanup.policy", "segment.ms", "max.message.bytes"].map(reset),
-        [0, 3, 4, 4]
-    );
-    let resets = SettingChanges::requested(&config(&["segment.ms=", "max.message.bytes="]), 3, 3)
-        .expect("valid");
-    assert_eq!(resets.defaults, ["max.batch.bytes"]);
 }
 
 #[test]
@@ -440,25 +368,14 @@ proptest! {
             prop_assert_eq!(settings.validate(), Ok(()));
             prop_assert!(settings.max_batch_bytes() <= 8 << 20 && settings.segment_bytes() <= 1 << 30);
             prop_assert!(settings.retention_ms() != Some(0) && settings.retention_bytes() != Some(0));
-            let again = TopicSettings::parse(settings.listed(LEVEL).iter().map(|(key, value)| format!("{key}={value}")));
-            prop_assert_eq!(again.expect("as listed").listed(LEVEL), settings.listed(LEVEL));
+            let again = TopicSettings::parse(settings.listed().iter().map(|(key, value)| format!("{key}={value}")));
+            prop_assert_eq!(again.expect("as listed").listed(), settings.listed());
         }
     }
 }
 
 #[test]
-fn a_table_needs_level_5_and_is_listed_only_if_it_is_set() {
-    let requested = |value: &str, level| {
-        TopicSettings::requested(&[("kv.partitioner".into(), value.into())].into(), 3, level)
-    };
-    assert!(matches!(requested("crc32", 4), Err(SettingError::Level { .. })));
-    assert_eq!(requested("none", 4), Ok(TopicSettings::default()));
-    assert!(matches!(requested("fnv1a", 5), Err(SettingError::Level { .. })));
-    assert_eq!(level_of(Some(&requested("fnv1a", 6).expect("allowed")), &[]), 6);
-    let table = requested("crc32", 5).expect("allowed");
-    assert_eq!((level_of(Some(&table), &[]), level_of(None, &["kv.partitioner".into()])), (5, 5));
-    assert_eq!(
-        [table, TopicSettings::default()].map(|it| it.listed(5).contains_key("kv.partitioner")),
-        [true, false]
-    );
+fn the_partitioner_is_listed_only_if_it_is_set() {
+    let is_listed = |settings: TopicSettings| settings.listed().contains_key("kv.partitioner");
+    assert!(is_listed(parsed(&["kv.partitioner=crc32"])) && !is_listed(TopicSettings::default()));
 }

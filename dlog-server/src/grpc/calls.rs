@@ -170,7 +170,7 @@ impl Services {
             return Ok(responses::counted(self.context(), response));
         }
         if method == "Consume" {
-            return consume::start(&self.log, caller, &head.headers, decode(message)?);
+            return consume::start(&self.log, caller, decode(message)?);
         }
         if method == "Take" {
             // The jobs are locked, so their answer must not fail for want of memory.

@@ -23,7 +23,6 @@ use dlog_node::api::{NodeContext, ReplicaProgress, lookup};
 use dlog_node::auth::{Caller, Direction, Operation, Permission};
 use dlog_node::base::errors::shutting_down;
 use dlog_protocol::ConsumeInput;
-use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
 use dlog_protocol::v1::{ConsumeRequest, ConsumeResponse};
 use futures_util::FutureExt;
 use outgoing::Outgoing;
@@ -32,7 +31,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderMap, Response};
+use tonic::codegen::http::Response;
 
 /// How long a stream with an end waits for records that were just committed and aren't readable
 /// yet. If the replica lacks records for another reason, the stream ends at its last readable one.
@@ -87,12 +86,10 @@ enum Step {
 pub fn start(
     service: &LogService,
     caller: Caller,
-    headers: &HeaderMap,
     request: ConsumeRequest,
 ) -> Result<Response<Body>, Status> {
     let context = &service.context;
-    let consumer =
-        open(context, caller, headers, request).map_err(|error| to_status(context, error))?;
+    let consumer = open(context, caller, request).map_err(|error| to_status(context, error))?;
     let permit = Arc::clone(&service.consumers).try_acquire_owned().map_err(|_| {
         let text = format!(
             "{} consume streams are open on this node; try another replica",
@@ -128,7 +125,6 @@ pub fn start(
 fn open(
     context: &Arc<NodeContext>,
     caller: Caller,
-    headers: &HeaderMap,
     request: ConsumeRequest,
 ) -> Result<Consumer, ErrorDetail> {
     let input = ConsumeInput::try_from(request)?;
@@ -139,17 +135,12 @@ fn open(
     let topic = lookup::topic_for(&caller, Operation::Read, &catalogue, &input.topic)?;
     let partition = lookup::partition(&catalogue, topic, input.partition)?;
     let handle = context.replica(partition.log)?;
-    // Every released `dlog-client` sends this header. Other clients follow `next_offset`, and their
-    // Kafka libraries would fail on a filler.
-    let filtering = Filtering::of(&input, catalogue.level());
-    let needs_fillers =
-        !input.accepts_gaps && filtering.is_none() && headers.contains_key(CLUSTER_ID_HEADER);
+    let filtering = Filtering::of(&input);
     let context = Arc::clone(context);
     let topic = topic.name.clone();
     let open = input.cut.iter().flat_map(|cut| &cut.open_transactions);
     let open_at_cut = open.map(|open| (open.producer_id, Offset(open.first_offset))).collect();
-    let options =
-        RecordOptions { bytes_max: input.max_bytes, needs_fillers, filtering, open_at_cut };
+    let options = RecordOptions { bytes_max: input.max_bytes, filtering, open_at_cut };
     Ok(Consumer {
         context,
         reader: PartitionReader::new(&handle, input.isolation),

@@ -1,6 +1,7 @@
 //! The permission that each gRPC method requires before its request is read. A method that isn't
 //! listed is not served, so a new one can't be left unprotected.
 
+use dlog_node::api::Audience;
 use dlog_node::auth::Permission;
 use dlog_protocol::v1;
 
@@ -77,14 +78,16 @@ pub(crate) fn entry(path: &str) -> Option<Entry> {
     })
 }
 
-/// Whether a call waits until a node that has just started knows the present. All do, except those
-/// that show what is wrong, and ids, which need no other node.
-pub(crate) fn needs_present(path: &str) -> bool {
-    let is_exempt = matches!(
-        path.strip_prefix('/').and_then(|path| path.split_once('/')),
-        Some(("dlog.v1.Cluster", "Health" | "NodeStats" | "Diagnose") | ("dlog.v1.Ids", _))
-    );
-    !is_exempt && SERVICES.contains(&service_of(path))
+/// For whom a call waits until a node that has just started knows the present. All calls wait,
+/// except those that show what is wrong, and ids, which need no other node.
+pub(crate) fn audience(path: &str) -> Option<Audience> {
+    match path.strip_prefix('/')?.split_once('/')? {
+        ("dlog.v1.Cluster", "Health" | "NodeStats" | "Diagnose") | ("dlog.v1.Ids", _) => None,
+        ("dlog.v1.Cluster", "Metadata" | "Status" | "ListNodes")
+        | ("dlog.v1.Admin", "DescribeTopic" | "AlterTopic" | "ChangeNode" | "FinishUpgrade")
+        | ("dlog.v1.Replicas", "DescribeDeletion") => Some(Audience::Operators),
+        (service, _) => SERVICES.contains(&service).then_some(Audience::Clients),
+    }
 }
 
 impl Entry {

@@ -336,7 +336,7 @@ async fn no_way_leads_around_a_right() {
     // An admin's connection lends nothing to a token that it carries.
     let carried = node.admin.as_caller(token).expect("encrypted").admin();
     assert_eq!(carried.health().await.expect_err("no viewer").code(), ErrorCode::PermissionDenied);
-    assert_eq!(carried.list_groups().await.expect("any user may"), []);
+    assert_eq!(carried.list_groups(Default::default()).await.expect("any user may"), []);
 
     // A token with a known id and another secret.
     let (forged, user) = (Token::draw(), node.user(&[]).await.id().to_owned());

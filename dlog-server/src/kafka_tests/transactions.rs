@@ -6,11 +6,6 @@ use crate::testing::TestNode;
 use crate::testing::closed::{ADMIN, ClosedNode};
 use bytes::Bytes;
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
-use dlog_node::testing::apply;
-use dlog_node::testing::groups::Coordinating;
-use dlog_replication::Catalogue;
-use dlog_replication::command::{CommandBody, RaiseLevel, RegisterNode};
-use dlog_replication::level::LEVEL_OF_TRANSACTIONS;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
 use tokio::io::AsyncReadExt;
@@ -288,35 +283,4 @@ async fn transactions_wait_for_the_end_of_an_upgrade() {
     let node = TestNode::start().await;
     let client = &mut Client::of(&node).await;
     assert!(is_announced(client).await);
-    let mut old = Catalogue::new();
-    apply(&mut old, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_TRANSACTIONS - 1 }));
-    let name = "n1".into();
-    let client_address = "127.0.0.1:7001".into();
-    let peer_address = "127.0.0.1:8001".into();
-    let register =
-        RegisterNode { node: 1, name, client_address, peer_address, ..RegisterNode::default() };
-    apply(
-        &mut old,
-        CommandBody::RegisterNode(RegisterNode {
-            version: "0".into(),
-            shards: 1,
-            boot: 1,
-            ..register
-        }),
-    );
-    node.catalogue.send_replace(old.into());
-    // The node asks group 0 before it refuses.
-    let _world = Coordinating::start(node, "t");
-    assert!(!is_announced(client).await);
-    let found: FindCoordinatorResponse = client.ask(ApiKey::FindCoordinator, 3, &find()).await;
-    assert!(found.error_message.is_some_and(|text| text.contains("finish-upgrade")));
-    let started: InitProducerIdResponse = client.ask(ApiKey::InitProducerId, 5, &init()).await;
-    let written: ProduceResponse =
-        client.ask(ApiKey::Produce, NEW.0, &Producer::default().produce()).await;
-    let errors = [
-        found.error_code,
-        started.error_code,
-        written.responses[0].partition_responses[0].error_code,
-    ];
-    assert_eq!(errors, [ResponseError::InvalidRequest.code(); 3]);
 }

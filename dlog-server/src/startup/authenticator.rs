@@ -20,7 +20,6 @@ pub fn gateway(
     http: &HttpConfig,
     closing: CancellationToken,
 ) -> Gateway {
-    let node = Arc::clone(context);
     let clocks = Arc::clone(context.clock_agreement());
     let routes = DirectRoutes::new(Arc::clone(context));
     let host = Host {
@@ -34,7 +33,6 @@ pub fn gateway(
             .collect(),
         cluster: ClusterId(context.cluster_id().0),
         cluster_name: context.config().cluster_name.clone(),
-        level: Box::new(move || node.catalogue().level()),
         clock: Box::new(move || {
             let clocks = Arc::clone(&clocks);
             Box::pin(async move { clocks.agreed_time().await })

@@ -212,16 +212,16 @@ impl<R: Reflection, A: Reflection> Service<Request<Body>> for Routes<R, A> {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         // The gateway's requests are held too, since it makes calls of its own.
-        let uninformed =
-            self.client_services.readiness.context().filter(|context| !context.may_answer());
-        let Some(context) = uninformed else { return self.route(request) };
-        if !methods::needs_present(request.uri().path()) {
+        let context = self.client_services.readiness.context();
+        let uninformed = context.zip(methods::audience(request.uri().path()));
+        let Some((context, audience)) = uninformed.filter(|(it, whom)| !it.may_answer(*whom))
+        else {
             return self.route(request);
-        }
+        };
         let context = context.clone();
         let mut routes = self.clone();
         Box::pin(async move {
-            match context.until_informed().await {
+            match context.until_informed(audience).await {
                 Ok(()) => routes.route(request).await,
                 Err(error) => refuse(&error).await,
             }

@@ -44,7 +44,7 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     /// The keys of shared members that an interrupted conversion has left. The first step deletes
     /// them.
     left_over: Vec<Change>,
-    /// `None` until groups may have members of both protocols.
+    /// `None` before the first step.
     topics: Option<Arc<dyn Topics>>,
     queues: BTreeMap<String, Queue>,
     presets: queue::Presets,
@@ -54,11 +54,6 @@ pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
     queue_bytes: usize,
     /// The same for their ranges of dead jobs.
     dead_ranges: usize,
-    allows_dead_jobs: bool,
-    allows_lock_ends: bool,
-    allows_lock_rests: bool,
-    allows_letters: bool,
-    allows_large_queues: bool,
     /// The reasons of deaths and failures that all queues keep.
     reasons: usize,
     /// Groups that may have changed since the last step.
@@ -93,11 +88,6 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
             stored_queues: queue::Stored::load(state)?,
             queue_bytes: 0,
             dead_ranges: 0,
-            allows_dead_jobs: false,
-            allows_lock_ends: false,
-            allows_lock_rests: false,
-            allows_letters: false,
-            allows_large_queues: false,
             reasons: 0,
             touched: BTreeSet::new(),
             stepped: now,
@@ -113,32 +103,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         self.transactions.note_first();
     }
 
-    fn allow_dead_jobs(&mut self) {
-        self.allows_dead_jobs = true;
-    }
-
-    fn allow_letters(&mut self) {
-        self.allows_letters = true;
-    }
-
-    fn allow_lock_ends(&mut self) {
-        self.allows_lock_ends = true;
-    }
-
     fn is_large(&self) -> bool {
         self.stored_queues.is_some() || self.queue_bytes > LARGE_QUEUE_BYTES
     }
 
-    fn allow_large_queues(&mut self) {
-        self.allows_large_queues = true;
-    }
-
-    fn allow_mixed_groups(&mut self, topics: Arc<dyn Topics>) {
+    fn set_topics(&mut self, topics: Arc<dyn Topics>) {
         self.topics = Some(topics);
-    }
-
-    fn allow_lock_rests(&mut self) {
-        self.allows_lock_rests = true;
     }
 
     fn take(

@@ -362,23 +362,8 @@ impl<M: Machine> Leader<M> {
                 return Ok((Phase::Idle, Some(Action::Wait(Some(Wake::At(due))))));
             }
         }
-        if node.allows_dead_jobs() {
-            machine.allow_dead_jobs();
-        }
-        if node.allows_letters() {
-            machine.allow_letters();
-        }
-        if node.allows_lock_ends() {
-            machine.allow_lock_ends();
-        }
-        if node.allows_lock_rests() {
-            machine.allow_lock_rests();
-        }
-        if node.allows_large_queues() {
-            machine.allow_large_queues();
-        }
-        if let Some(topics) = node.topics_of_mixed_groups() {
-            machine.allow_mixed_groups(topics);
+        if let Some(topics) = node.topics() {
+            machine.set_topics(topics);
         }
         let mut outcome = Outcome::default();
         while outcome.changes.iter().map(size_of_change).sum::<usize>() < options.entry_bytes {

@@ -113,30 +113,8 @@ pub trait Environment {
     fn may_expire(&self, _expires_ms: i64) -> bool {
         true
     }
-    /// Whether every node can read the dead jobs of queues.
-    fn allows_dead_jobs(&self) -> bool {
-        true
-    }
-    /// Whether every node can read which letters of queues wait.
-    fn allows_letters(&self) -> bool {
-        true
-    }
-    /// Whether every node stores the ends of long locks.
-    fn allows_lock_ends(&self) -> bool {
-        true
-    }
-    /// Whether every node removes the stored rest of a lock at its renewal.
-    fn allows_lock_rests(&self) -> bool {
-        true
-    }
-
-    /// Whether every node can load a million waiting jobs, and why they have failed.
-    fn allows_large_queues(&self) -> bool {
-        true
-    }
-
-    /// The present topics, once every node can load a group with members of both protocols.
-    fn topics_of_mixed_groups(&self) -> Option<Arc<dyn Topics>> {
+    /// The present topics, for groups with members of both protocols.
+    fn topics(&self) -> Option<Arc<dyn Topics>> {
         None
     }
 }
@@ -185,20 +163,8 @@ pub trait Machine: Sized {
         false
     }
 
-    /// Comes before a step once every node can read the dead jobs of queues.
-    fn allow_dead_jobs(&mut self) {}
-
-    /// Comes before a step once every node stores the ends of long locks.
-    fn allow_lock_ends(&mut self) {}
-    /// Lets it store how much is left of the locks that it has taken over.
-    fn allow_lock_rests(&mut self) {}
-    /// Raises the limits of queues, and lets them store why jobs have failed.
-    fn allow_large_queues(&mut self) {}
-    /// Lets members of both protocols share a group, with these topics until the next call.
-    fn allow_mixed_groups(&mut self, _topics: Arc<dyn Topics>) {}
-
-    /// Lets it store which letters wait, and why jobs died.
-    fn allow_letters(&mut self) {}
+    /// Comes before a step, with the present topics.
+    fn set_topics(&mut self, _topics: Arc<dyn Topics>) {}
 
     /// Handles a request. The answer may come with a later request or step.
     fn take(

@@ -81,7 +81,6 @@ struct Step<'a> {
     settings: &'a Settings,
     setter: &'a Setter,
     keeps_dead: bool,
-    stores_lock_ends: bool,
     shares_timers: bool,
     deaths: Vec<Failure>,
     failures: Vec<Failure>,
@@ -203,7 +202,6 @@ impl Queue {
             settings,
             setter,
             keeps_dead,
-            stores_lock_ends: self.allowance.stores_lock_ends,
             shares_timers,
             deaths: Vec::new(),
             failures: Vec::new(),
@@ -214,16 +212,12 @@ impl Queue {
         self.bytes += ledger.bytes(&self.name);
         self.dead_ranges += ledger.dead.len();
         let Step { deaths, failures, .. } = step;
-        let Allowance { stores_letters, is_large, may_keep_reasons, .. } = self.allowance;
-        if stores_letters {
-            for death in deaths {
-                self.deaths.note(turn.changes, &self.name, death, may_keep_reasons);
-            }
+        let may_keep_reasons = self.allowance.may_keep_reasons;
+        for death in deaths {
+            self.deaths.note(turn.changes, &self.name, death, may_keep_reasons);
         }
-        if is_large {
-            for failure in failures {
-                self.failures.note(turn.changes, &self.name, failure, may_keep_reasons);
-            }
+        for failure in failures {
+            self.failures.note(turn.changes, &self.name, failure, may_keep_reasons);
         }
         self.touched.insert(partition);
         self.next_tick = self.next_tick.into_iter().chain(ledger.next_tick()).min();
@@ -385,9 +379,7 @@ impl Queue {
 
     fn count_down(&mut self, turn: &mut Turn<'_>) {
         let now = turn.now.monotonic;
-        if let Some(countdown) = self.countdown.take_if(|countdown| countdown.store_at <= now)
-            && self.allowance.stores_lock_rests
-        {
+        if let Some(countdown) = self.countdown.take_if(|countdown| countdown.store_at <= now) {
             let mut has_locks = false;
             self.with_each(turn, |ledger, step| {
                 has_locks |= ledger.runs.store_lock_rests(step, countdown.loaded_at);

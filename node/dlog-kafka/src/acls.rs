@@ -7,7 +7,6 @@ use dlog_node::api::security::change::change;
 use dlog_node::auth::Permission;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{EVERY_USER, Grant, Operation, Resource};
-use dlog_replication::level::LEVEL_OF_PASSWORDS;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
@@ -69,7 +68,7 @@ pub async fn create(broker: &Broker, request: CreateAclsRequest) -> CreateAclsRe
         let creating = async {
             check_admin(broker)?;
             let create_grants = vec![v1::Grant::from(grant(creation)?)];
-            let ensure_users = to_ensure(broker, &create_grants[0].user);
+            let ensure_users = to_ensure(&create_grants[0].user);
             apply(
                 broker,
                 ChangeAccessRequest {
@@ -126,10 +125,8 @@ fn check_admin(broker: &Broker) -> Result<(), KafkaError> {
 }
 
 /// Kafka has no request that creates a user, so its tools expect that a new name just works.
-pub fn to_ensure(broker: &Broker, user: &str) -> Vec<String> {
-    let can_create =
-        user != EVERY_USER && broker.context().catalogue().level() >= LEVEL_OF_PASSWORDS;
-    Vec::from_iter(can_create.then(|| user.to_owned()))
+pub fn to_ensure(user: &str) -> Vec<String> {
+    Vec::from_iter((user != EVERY_USER).then(|| user.to_owned()))
 }
 
 /// Changes users or grants, and waits until the nodes enforce the change.

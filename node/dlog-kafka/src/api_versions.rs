@@ -2,8 +2,6 @@
 
 use super::apis::APIS;
 use super::{Broker, request};
-use dlog_node::api::transactions::is_enabled;
-use dlog_replication::level::LEVEL_OF_QUEUES;
 use dlog_replication::{LEVEL, LEVEL_BEFORE};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_response::{
@@ -34,10 +32,8 @@ pub fn all(broker: Option<&Broker>) -> ApiVersionsResponse {
     let answer = ApiVersionsResponse::default().with_api_keys(versions(|_| true));
     let answer = answer.with_supported_features(supported.into());
     let Some(context) = broker.map(Broker::context) else { return answer };
-    // Kafka's clients take only levels above 0.
-    let level @ 1.. = context.catalogue().level() as i16 else { return answer };
-    let levels = [(FEATURE, level)].into_iter().chain(is_enabled(context).then_some(TRANSACTIONS));
-    let levels = levels.chain((level >= LEVEL_OF_QUEUES as i16).then_some(QUEUES));
+    let level = context.catalogue().level().max(LEVEL_BEFORE) as i16;
+    let levels = [(FEATURE, level), TRANSACTIONS, QUEUES].into_iter();
     let finalized = levels.map(|(name, level)| {
         let feature = FinalizedFeatureKey::default().with_name(name.into());
         feature.with_min_version_level(level).with_max_version_level(level)

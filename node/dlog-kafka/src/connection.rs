@@ -15,6 +15,7 @@ use dlog_memory::{Pool, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_metrics::kafka::{Connected, Program};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_net::limiter::ConnectionSlot;
+use dlog_node::api::Audience;
 use dlog_node::base::polling::when_woken;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
@@ -291,10 +292,10 @@ impl Connection {
             return Ok(Some((self.api_versions(request, broker.as_ref())?, memory)));
         }
         let mut broker = broker.ok_or(Fault::Later("the node isn't running yet"))?;
-        if !broker.context().may_answer() {
+        if !broker.context().may_answer(Audience::Clients) {
             broker
                 .context()
-                .until_informed()
+                .until_informed(Audience::Clients)
                 .await
                 .map_err(|_| Fault::Later("the node is still catching up"))?;
         }

@@ -156,7 +156,7 @@ async fn apply(broker: &Broker, alteration: &Alteration, dry_run: bool) -> Resul
     if quota.produce.max(quota.consume).is_none_or(|greater| greater == 0 && !exists) {
         return Ok(());
     }
-    let ensure_users = acls::to_ensure(broker, &quota.user);
+    let ensure_users = acls::to_ensure(&quota.user);
     acls::apply(
         broker,
         ChangeAccessRequest {

@@ -62,8 +62,7 @@ pub async fn check_id(
     id: &str,
 ) -> Result<(), ResponseError> {
     let allowed = broker.may(Permission::transactional_id(operation, id));
-    allowed.map_err(|_| ResponseError::TransactionalIdAuthorizationFailed)?;
-    api::transactions::check_enabled(broker.context()).await.map_err(|error| not_asked(&error))
+    allowed.map_err(|_| ResponseError::TransactionalIdAuthorizationFailed)
 }
 
 /// The sender of a request. A coordinator refuses negative numbers like any other wrong ones.

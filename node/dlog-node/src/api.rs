@@ -24,6 +24,7 @@ pub mod successor;
 pub mod transactions;
 
 pub use crate::base::concurrent::each_partition;
+pub use crate::cluster::first_answers::Audience;
 pub use crate::cluster::readiness::Readiness;
 pub use crate::shard::read;
 pub use crate::shard::replicas::ends::EndAsked;

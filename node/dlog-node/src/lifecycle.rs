@@ -19,8 +19,8 @@ use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
     ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership,
-    links, lost_nodes, planner, registration, removed_files, sampling, tier_watch, tiering, timers,
-    tokens, transactions, upgrade, voters,
+    links, lost_nodes, migration, planner, registration, removed_files, sampling, tier_watch,
+    tiering, timers, tokens, transactions, upgrade, voters,
 };
 use crate::peer::address_book::AddressBook;
 use crate::peer::arrivals::Arrivals;
@@ -221,6 +221,7 @@ impl Starting {
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
             tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
             tokio::spawn(register(Arc::clone(&context), registered_sender)),
+            tokio::spawn(migration::run(Arc::clone(&context), Arc::clone(&readiness))),
             tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
         tasks.extend(background_tasks(&context));
@@ -371,7 +372,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
         tokio::spawn(compare::keep_comparing(Arc::clone(context))),
         tokio::spawn(leadership::balance(Arc::clone(context))),
         tokio::spawn(voters::keep_healthy(Arc::clone(context))),
-        tokio::spawn(planner::keep_placed(Arc::clone(context))),
+        spawn_after_migration(context, planner::keep_placed),
         tokio::spawn(clocks::compare(Arc::clone(context))),
         tokio::spawn(ages::keep_asking(Arc::clone(context))),
         tokio::spawn(links::keep_probing(Arc::clone(context))),
@@ -384,12 +385,25 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
         tokio::spawn(sampling::keep(Arc::clone(context))),
         tokio::spawn(courier::run(Arc::clone(context))),
         tokio::spawn(transactions::keep_watching(Arc::clone(context))),
-        tokio::spawn(tokens::keep_deleting(Arc::clone(context))),
+        spawn_after_migration(context, tokens::keep_deleting),
         tokio::spawn(tier_watch::run(Arc::clone(context))),
         tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),
-        tokio::spawn(crate::api::admin::propose_barriers(Arc::clone(context))),
+        spawn_after_migration(context, crate::api::admin::propose_barriers),
     ]
+}
+
+/// Starts a task that changes the catalogue. The tasks of partitions' leaders need not wait, since
+/// the node leads none before.
+fn spawn_after_migration<F: Future<Output = ()> + Send + 'static>(
+    context: &Arc<NodeContext>,
+    task: fn(Arc<NodeContext>) -> F,
+) -> JoinHandle<()> {
+    let context = Arc::clone(context);
+    tokio::spawn(async move {
+        migration::until_done(&context).await;
+        task(context).await
+    })
 }
 
 /// Whether a node has ever started on this data directory.

@@ -45,8 +45,6 @@ pub struct Settings {
     /// How long objects stay after the log start has passed them.
     pub delete_delay: Duration,
     pub object_bytes_max: usize,
-    /// Whether every replica understands [`Entry::floor_time`].
-    pub notes_floor_time: bool,
 }
 
 /// What the leader knows when a round begins.

@@ -41,7 +41,7 @@ pub fn parse(sql: &str) -> Result<Statement> {
     // Most dialects have a `COPY` of their own, which would be a mere syntax error here.
     let is_copy =
         sql.trim_start().get(..5).is_some_and(|start| start.eq_ignore_ascii_case("copy "));
-    // Version 0.4 also takes the forms of other dialects, such as `FROM t SELECT x`.
+    // The forms of other dialects are useful too, such as `FROM t SELECT x`.
     let parsed =
         parse(&PostgreSqlDialect {}).or_else(|error| parse(&GenericDialect).map_err(|_| error));
     let mut statements = parsed.map_err(|error| match error.find_root() {

@@ -267,8 +267,7 @@ impl Planner {
         rows::plain(coerced.as_ref().unwrap_or(plan).schema().as_arrow())
     }
 
-    /// Programs rely on the names and the integers of version 0.4, which are those of the statement
-    /// as it is written.
+    /// The names and the integers are those of the statement as it is written.
     fn result(&self, planned: &Schema, as_written: Option<SchemaRef>) -> SchemaRef {
         let as_written =
             as_written.filter(|schema| schema.fields().len() == planned.fields().len());

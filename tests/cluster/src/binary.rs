@@ -1,4 +1,4 @@
-//! Where the binary `dlog` is: this build's, and those of releases.
+//! Where the binary `dlog` is: this build's, and that of the last release.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -32,26 +32,8 @@ pub fn dlog() -> PathBuf {
 /// # Errors
 /// Why there is none: a shallow clone doesn't have its commit.
 pub fn released() -> Result<PathBuf, String> {
-    of_release(&[])
-}
-
-/// The binary of a release before the last, such as `0.2.0`. CI doesn't compile these, so a test
-/// that needs one belongs to the part `release` in `tests/parts.txt`.
-///
-/// # Errors
-/// As for [`released`].
-pub fn older(version: &str) -> Result<PathBuf, String> {
-    let part = std::env::var("DLOG_TEST_PART").ok();
-    assert!(
-        part.is_none_or(|part| part == "release"),
-        "only the part `release` may compile version {version}"
-    );
-    of_release(&[version])
-}
-
-fn of_release(arguments: &[&str]) -> Result<PathBuf, String> {
     let script = crate::repository().join("scripts/build/released.sh");
-    let ran = Command::new(&script).args(arguments).output();
+    let ran = Command::new(&script).output();
     let ran = ran.unwrap_or_else(|e| panic!("can't run {}: {e}", script.display()));
     let said = String::from_utf8_lossy(&ran.stderr).trim().to_owned();
     assert!(ran.status.success(), "{} failed: {said}", script.display());

@@ -2,7 +2,6 @@
 //! protocol; and from a node whose clock jumps.
 
 mod long;
-mod slow;
 
 use crate::clocks;
 use dlog_client::{IdParts, Login};

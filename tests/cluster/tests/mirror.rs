@@ -17,8 +17,8 @@ use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::process::Process;
 use dlog_cluster_tests::usage::Memory;
 use dlog_cluster_tests::{Cluster, Producing, Ran, Turn, verb, wait};
+use dlog_core::Offset;
 use dlog_core::copy::Backlog;
-use dlog_core::{BatchHeader, Offset};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -205,16 +205,12 @@ fn other_readers(target: &Cluster) {
             wanted[wanted.len() - 2..]
         );
         let end = offsets(target, topic)[0]["high_watermark"].as_u64().expect("an offset");
-        let filled = wire::run(async {
+        let read = wire::run(async {
             client(target).admin().read_batches(topic, 0, 0..end, usize::MAX).await
         });
-        let mut headers =
-            filled.expect("batches").into_iter().flat_map(|batch| BatchHeader::decode(&batch));
-        assert_eq!(
-            headers
-                .try_fold(0, |next, it| (it.base_offset.0 == next).then_some(it.next_offset().0)),
-            Some(end)
-        );
+        let read = read.expect("batches");
+        let records = dlog_protocol::gaps::records_from(&read.batches, dlog_core::Offset(0));
+        assert_eq!((records, read.next.0), (wanted.len() as u64, end));
     }
     let refused = http.ask("POST /v1/topics/ledger/records", "Content-Type: text/plain\r\n", "x");
     assert_eq!(refused.json(409)["code"], "mirror_topic");

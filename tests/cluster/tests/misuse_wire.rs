@@ -297,7 +297,6 @@ impl Forger {
             recovered: Vec::new(),
             earlier_boots: Vec::new(),
             level: dlog_replication::LEVEL,
-            takes_heartbeats: true,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Data directories that a release made (`tests/data/directories`) are opened, whether their
 //! node was stopped or killed: nothing in them is lost, and they go on.
 
+mod migration;
 mod version_0_4;
 mod version_0_5;
 mod version_0_6;
@@ -9,7 +10,7 @@ mod version_0_8;
 mod version_0_9;
 
 use crate::tier;
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, Verb, repository, wait};
+use dlog_cluster_tests::{Cluster, Input, Node, NodeOptions, Turn, Verb, repository, wait};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -27,7 +28,22 @@ pub fn lock_ports() -> MutexGuard<'static, ()> {
 
 /// Unpacks what a release made.
 pub fn unpack(commit: &str, into: &Path) {
-    let path = repository().join(format!("tests/data/directories/released-{commit}.tar.zst"));
+    extract(&format!("released-{commit}"), into);
+}
+
+/// Starts the one node of a folder in `special-cases.tar.zst`.
+pub fn start_single(turn: &Turn, folder: &str) -> Cluster {
+    let dir = turn.dir().join(folder);
+    if !dir.exists() {
+        extract("special-cases", turn.dir());
+    }
+    let cluster = Cluster::form(vec![NodeOptions::new(&dir, "n1")]);
+    cluster.wait_healthy();
+    cluster
+}
+
+fn extract(name: &str, into: &Path) {
+    let path = repository().join(format!("tests/data/directories/{name}.tar.zst"));
     let mut tar = Command::new("tar")
         .arg("-x")
         .arg("-C")
@@ -43,11 +59,18 @@ pub fn unpack(commit: &str, into: &Path) {
 /// Starts the three nodes of a release's directories: their catalogue names these ports.
 #[track_caller]
 fn start_released(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
-    let nodes = (1..=3).map(|number| NodeOptions {
-        flags: flags(&format!("n{number}")),
-        ..released_node(dir, number)
-    });
-    Cluster::form(nodes.collect())
+    let mut cluster = released_cluster(dir, flags);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster
+}
+
+/// Those nodes before their start.
+#[track_caller]
+fn released_cluster(dir: &Path, flags: impl Fn(&str) -> Vec<String>) -> Cluster {
+    let options =
+        |number| NodeOptions { flags: flags(&format!("n{number}")), ..released_node(dir, number) };
+    Cluster { nodes: (1..=3).map(options).map(Node::new).collect(), login: None }
 }
 
 /// The options of a node of a release's directories, once its ports are free.
@@ -84,6 +107,7 @@ fn sha256(text: &str) -> String {
 #[track_caller]
 pub fn finish_and_verify(mut cluster: Cluster) {
     let finished = cluster.dlog(["cluster", "finish-upgrade", "-o", "json"]).ok().json();
+    assert!(finished["before"].as_u64() >= Some(dlog_replication::LEVEL_BEFORE.into()));
     assert_eq!(finished["level"], dlog_replication::LEVEL);
     cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
     for node in 0..3 {
@@ -174,22 +198,33 @@ fn assert_holds(cluster: &Cluster, expected: &Value) {
     }
 }
 
-/// Starts a healthy cluster from the directories of version 0.2. Also returns their `expect.json`.
-pub fn start_version_0_2(dir: &Path) -> (Cluster, Value) {
-    start_closed("ce388af", dir)
+/// Starts the directories of version 0.2, whose migration waits because of the compacted topic
+/// `latest`. Also returns their `expect.json`.
+pub fn launch_version_0_2(dir: &Path) -> (Cluster, Value) {
+    let cluster = launch_closed("ce388af", dir);
+    migration::await_obstacle(&cluster, "topic latest");
+    (cluster, expectations(dir))
 }
 
 /// Starts a release's directories with new certificates. Also returns their `expect.json`.
 fn start_closed(commit: &str, dir: &Path) -> (Cluster, Value) {
+    let mut cluster = launch_closed(commit, dir);
+    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.wait_healthy();
+    (cluster, expectations(dir))
+}
+
+fn launch_closed(commit: &str, dir: &Path) -> Cluster {
     unpack(commit, dir);
     let certs = dir.join("certs");
     let members = "n1=127.0.0.1:27012,n2=127.0.0.1:27022,n3=127.0.0.1:27032";
     Verb::new("", ["cert", "new", "--initial-cluster", members]).args([&certs]).ok();
-    let mut cluster =
-        start_released(dir, |name| vec!["--certs".into(), certs.join(name).display().to_string()]);
+    let mut cluster = released_cluster(dir, |name| {
+        vec!["--certs".into(), certs.join(name).display().to_string()]
+    });
     cluster.login = Some(certs.join("admin.login"));
-    cluster.wait_healthy();
-    (cluster, expectations(dir))
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster
 }
 
 /// As above, with added partitions, a trim, consumer groups and a user; beside them `expect.json`
@@ -198,7 +233,9 @@ fn start_closed(commit: &str, dir: &Path) -> (Cluster, Value) {
 fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
     let _ports = lock_ports();
     let turn = Turn::take("released-directories");
-    let (cluster, expected) = start_version_0_2(turn.dir());
+    let (cluster, expected) = launch_version_0_2(turn.dir());
+    cluster.dlog(["cluster", "finish-upgrade"]).ok();
+    cluster.wait_healthy();
     assert_holds(&cluster, &expected);
     assert_eq!(digest_of_newest(&cluster, "latest"), expected["newest_of_latest"]);
     assert_has_the_user(&cluster);
@@ -223,11 +260,7 @@ fn and_the_backup_of_version_0_2_hold_all_that_they_held() {
         .ok()
         .json();
     assert_eq!(saved["new_records"], 2, "{saved}");
-    let tiering = cluster.dlog(["topic", "alter", "grown"]).args(tier::settings()).run();
-    tiering.expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
-    let password = cluster.dlog(["user", "password", "shop"]).stdin("too early").run();
-    password.expect_code(1).expect_says(&["finish-upgrade"]);
-    crate::transactions::assert_they_need_the_upgrade(&cluster, "grown");
+    cluster.dlog(["produce", "grown", "--transaction"]).stdin("one\n").ok();
     finish_and_verify(cluster);
 }
 
@@ -293,22 +326,5 @@ fn and_the_store_and_backup_of_version_0_3_hold_all_that_they_held() {
     let saved =
         cluster.dlog(["cluster", "backup", "-o", "json"]).args([dir.join("backup")]).ok().json();
     assert_eq!(saved["new_records"], 1_002, "{saved}");
-    assert_level_5_is_refused(&cluster, dir);
     finish_and_verify(cluster);
-}
-
-/// Version 0.3 would ignore shared members, and couldn't read a frame with a gap.
-fn assert_level_5_is_refused(cluster: &Cluster, dir: &Path) {
-    let source = Cluster::start_in(&dir.join("source"), 1, &[]);
-    let saved = dir.join("of-source");
-    source.create_topic("copied", 1, &[]);
-    source.dlog(["cluster", "backup"]).args([&saved]).ok();
-    for command in [
-        cluster.dlog(["consume", "ledger", "-g", "g", "--share"]),
-        cluster.dlog(["mirror", "run", "--source", &source.servers()]),
-        cluster.dlog(["cluster", "restore", "--keep-offsets"]).args([&saved]),
-    ] {
-        command.run().expect_code(1).expect_says(&["finish-upgrade"]);
-    }
-    source.finish();
 }

@@ -34,5 +34,4 @@ mod tier;
 mod turnover;
 mod unread;
 mod upgrade;
-mod upgrade_settings;
 mod zones;

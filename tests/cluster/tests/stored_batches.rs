@@ -281,51 +281,15 @@ fn stored_batches_that_admission_would_refuse_are_read_and_restored() {
 
 mod slow {
     use super::*;
-    use dlog_cluster_tests::{NodeOptions, Verb, binary, skip};
 
-    fn replace(cluster: &mut Cluster, binary: &Path) {
-        assert_eq!(cluster.nodes[0].terminate(), 0, "{}", cluster.nodes[0].stderr());
-        cluster.nodes[0].set_binary(binary);
-        cluster.restart(0);
-    }
-
+    /// It has the topics of [`store`], and `untimed`, in which batches claim wrong times. Version 0.9
+    /// has noted in the index that it had seen none of those, and 0.2 has then appended some.
     #[test]
     fn what_version_0_2_acknowledged_is_read_found_and_restored() {
-        let old = match binary::older("0.2.0") {
-            Ok(old) => old,
-            Err(why) => return skip("stored batches", &why),
-        };
         let turn = Turn::take("stored-by-release");
-        let mut cluster = Cluster::form(vec![NodeOptions {
-            binary: old.clone(),
-            ..NodeOptions::new(turn.dir(), "n1")
-        }]);
-        let append = |cluster: &Cluster, topic: &str, batch| {
-            found_at(&cluster.nodes[0], topic, -1);
-            assert_eq!(by_kafka(&cluster.nodes[0], topic, batch).error_code, 0);
-        };
+        let cluster = crate::old_directories::start_single(&turn, "batches-0.2");
+        let backup = turn.dir().join("batches-0.2/backup").display().to_string();
         let value_bytes = [9_000_000, 73_000_000];
-        store(&cluster, &value_bytes, |topic, batch| append(&cluster, topic, batch));
-        cluster.create_topic("untimed", 1, &[]);
-        append(&cluster, "untimed", claiming(Codec::None, 0, BEGIN + 20));
-
-        // The new version notes in the index that it has seen no untimed batch, and the old one
-        // then appends some.
-        replace(&mut cluster, &binary::dlog());
-        assert_eq!(found_at(&cluster.nodes[0], "untimed", BEGIN + 5), (1, 10));
-        replace(&mut cluster, &old);
-        assert_eq!(found_at(&cluster.nodes[0], "untimed", BEGIN + 5), (1, 10));
-        for (number, codec) in (1..5).zip(Codec::ALL.into_iter().skip(1)) {
-            append(
-                &cluster,
-                "untimed",
-                claiming(codec, 30 * number, if number == 2 { BEGIN + 80 } else { -1 }),
-            );
-        }
-        let backup = turn.dir().join("backup").display().to_string();
-        Verb::of(&old, &cluster.servers(), ["cluster", "backup", &backup]).ok();
-
-        replace(&mut cluster, &binary::dlog());
         let assert_all = |cluster: &Cluster| {
             assert_times_are_found(cluster, "untimed");
             assert_large_records_are_read(cluster, &value_bytes);
@@ -344,7 +308,7 @@ mod slow {
         assert_all(&cluster);
         let data_dir = cluster.data_dir(0).display().to_string();
         cluster.finish();
-        Verb::of(&old, "", ["verify", "--data-dir", &data_dir]).ok();
+        dlog_cluster_tests::Verb::new("", ["verify", "--data-dir", &data_dir]).ok();
         let cluster = restored(turn.dir(), &backup);
         assert_all(&cluster);
         cluster.finish();

@@ -164,18 +164,3 @@ fn wait_for_state(cluster: &Cluster, id: &str, state: &str) {
         if described["state"] == state { Ok(()) } else { Err(described.to_string()) }
     });
 }
-
-/// Checks a cluster whose upgrade to 0.3 isn't finished, finishes it, and commits to `topic`.
-#[track_caller]
-pub fn assert_they_need_the_upgrade(cluster: &Cluster, topic: &str) {
-    let produce = || cluster.dlog(["produce", topic, "--transaction"]).stdin("one\n");
-    for refused in [
-        produce(),
-        cluster.dlog(["transaction", "list"]),
-        cluster.dlog(["transaction", "describe", "id"]),
-    ] {
-        refused.run().expect_code(1).expect_says(&["unsupported", "finish-upgrade"]);
-    }
-    cluster.dlog(["cluster", "finish-upgrade"]).ok();
-    produce().ok().expect_says(&["is committed"]);
-}

@@ -18,11 +18,6 @@ pub mod units;
 use dlog_core::text::quote;
 use std::collections::BTreeMap;
 
-/// The risk of a promotion or a restore below level 6.
-pub const COUNTED_PRODUCERS: &str = "this cluster's upgrade to 0.5 isn't finished, so it can't \
-     tell the old cluster's producers from its own, and may lose their records; restart every \
-     producer, or run `dlog cluster finish-upgrade` first";
-
 /// `min.compaction.lag.ms` of a topic that is being restored: a hundred years, which nobody else
 /// sets.
 pub const RESTORING_MS: &str = "3153600000000";

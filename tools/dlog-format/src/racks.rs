@@ -91,15 +91,18 @@ impl Layout {
             return Ok(Layout::default());
         }
         let coordinators = async {
-            match admin.list_partitions(Some(COORDINATOR_TOPIC)).await {
+            match admin.list_partitions(Some(COORDINATOR_TOPIC), Default::default()).await {
                 // The first group or transaction creates them.
                 Err(error) if error.code() == ErrorCode::UnknownTopic => Ok(Vec::new()),
-                other => other,
+                other => other.map(|listed| listed.topics),
             }
         };
-        let (nodes, topics, coordinators) =
-            tokio::try_join!(admin.nodes(), admin.list_partitions(None), coordinators)?;
-        Ok(Layout::new(&nodes, &[topics, coordinators].concat()))
+        let (nodes, topics, coordinators) = tokio::try_join!(
+            admin.nodes(),
+            admin.list_partitions(None, Default::default()),
+            coordinators
+        )?;
+        Ok(Layout::new(&nodes, &[topics.topics, coordinators].concat()))
     }
 
     pub fn new(nodes: &[NodeStatus], topics: &[TopicDescription]) -> Layout {

@@ -11,8 +11,7 @@ import { newQueue, settingButtons, settingsOf } from "./queue-settings.js";
 
 const BLOCKED_MAX = 3;
 
-// Until an upgrade is finished, a queue only knows how many have died.
-const dead = (queue) => queue.dead_waiting ?? queue.dead;
+const dead = (queue) => queue.dead_waiting;
 const atLeast = (queue, number) => `${queue.dead_incomplete ? "at least " : ""}${count(number)}`;
 const oldest = ({ oldest_ready_ms: ms }) => age(ms == null ? null : ms / 1000);
 const marks = ({ settings }) => [settings.ordered && [" ", h("span.tag", {}, "ordered")], settings.paused && [" ", state("warn.aside", "paused")]];

@@ -52,7 +52,6 @@ const edit = (topic, key) => dialog(key ? `Edit ${key}` : "Add a setting", [
   h("p.quiet", {}, "Units such as 7d and 10GiB work. An empty value restores the default."),
 ], "Preview", (said) => preview(topic, key ?? said.key.trim(), said.value.trim()));
 
-// Nodes of version 0.2 don't name the defaults, and then nothing is marked.
 function rows(topic) {
   const { config, config_defaults: defaults, config_notes: notes = {}, config_inherited: inherited = [] } = topic;
   const isSet = (key) => Boolean(defaults) && !defaults.includes(key);

@@ -141,8 +141,7 @@ pub async fn moves(call: Call) -> HttpResult {
         limit: MOVES_MAX,
         ..ListPartitionsRequest::default()
     };
-    let (mut nodes, found) =
-        tokio::try_join!(admin.nodes(), admin.page_of_partitions(None, wanted))?;
+    let (mut nodes, found) = tokio::try_join!(admin.nodes(), admin.list_partitions(None, wanted))?;
     nodes.retain(|node| node.state != "active" && node.leaders_to_move + node.replicas_to_move > 0);
     let mut partitions = Vec::new();
     for topic in &found.topics {
@@ -170,10 +169,9 @@ pub async fn groups(mut call: Call) -> HttpResult {
     let topic = call.query.one("topic")?;
     let listing = Listing::take(&mut call.query, GROUP_ORDERS)?;
     let Listing { sort, limit, recent, .. } = listing;
-    let groups = match topic {
-        Some(topic) => call.admin().list_groups_of(&topic).await?,
-        None => call.admin().list_groups().await?,
-    };
+    let wanted =
+        dlog_client::v1::ListGroupsRequest { topic: topic.unwrap_or_default(), without_lag: false };
+    let groups = call.admin().list_groups(wanted).await?;
     let mut groups = dlog_jobs::without_bookkeeping(&call.admin(), groups).await;
     let total = listing.select(&mut groups, |group| &group.group);
     if sort == "lag" {

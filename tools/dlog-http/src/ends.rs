@@ -20,8 +20,6 @@ use tonic::codegen::http::StatusCode;
 /// The most partitions that one gateway has consume streams for. Nodes limit these streams, and
 /// real consumers need them more.
 pub const PARTITIONS_MAX: usize = 2000;
-/// The feature level from which all nodes can send offsets without records.
-const LEVEL_OF_OFFSETS_ONLY: u32 = 4;
 /// The pause between two requests for the ends, after a failure or if there is no consumer.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How often it asks for partitions that were added.
@@ -114,9 +112,6 @@ impl Watcher {
         let ranges =
             offsets.iter().map(|one| (one.partition, one.log_start..one.high_watermark)).collect();
         self.news.send_modify(|news| *news = Ok(ranges));
-        if (self.gateway.level)() < LEVEL_OF_OFFSETS_ONLY {
-            return Ok(());
-        }
         let Ok(_permits) = self.gateway.watched.try_acquire_many(partitions.len() as u32) else {
             return Ok(());
         };

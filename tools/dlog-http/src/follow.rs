@@ -180,7 +180,7 @@ impl Stream {
     }
 
     fn bookmark(&self, ranges: &Ranges) -> String {
-        self.source.bookmark(&self.call, ranges, |range| range.start)
+        self.source.bookmark(ranges, |range| range.start)
     }
 
     fn id(&self, ranges: &Ranges) -> String {

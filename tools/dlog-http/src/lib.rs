@@ -95,9 +95,6 @@ const DECODINGS_MAX: usize = 3;
 /// The longest time for one request to the cluster.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the cluster's feature level.
-type Level = Box<dyn Fn() -> u32 + Send + Sync>;
-
 /// Gives the time on which the nodes agree, or the error for a node without it.
 pub type Clock = Box<
     dyn Fn() -> Pin<Box<dyn Future<Output = Result<AgreedTime, ErrorDetail>> + Send>> + Send + Sync,
@@ -113,7 +110,6 @@ pub struct Host {
     pub advertised: Vec<String>,
     pub cluster: ClusterId,
     pub cluster_name: String,
-    pub level: Level,
     pub clock: Clock,
     pub memory: Arc<Memory>,
     /// The bytes that each child process may use.
@@ -127,8 +123,6 @@ pub struct Gateway {
     mode: HttpMode,
     guard: Guard,
     callers: Callers,
-    /// The feature level of everything that may get a caller's next request.
-    level: Level,
     /// The gateway of `dlog console` has none: like every client, it uses its machine's clock.
     clock: Option<Clock>,
     cookie: Cookie,
@@ -165,7 +159,6 @@ impl Gateway {
             advertised,
             cluster,
             cluster_name,
-            level,
             clock,
             memory,
             child_memory,
@@ -184,7 +177,7 @@ impl Gateway {
             registry.clone(),
             child_memory,
         );
-        Gateway { mode: *mode, guard, level, clock: Some(clock), closing, memory, ..gateway }
+        Gateway { mode: *mode, guard, clock: Some(clock), closing, memory, ..gateway }
     }
 
     /// Creates the gateway of `dlog console` at this port, which acts as `client`.
@@ -221,7 +214,6 @@ impl Gateway {
             mode: HttpMode::On,
             guard: Guard::default(),
             callers,
-            level: Box::new(|| u32::MAX),
             clock: None,
             cookie,
             cluster_name,

@@ -112,7 +112,7 @@ pub async fn records(mut call: Call) -> HttpResult {
         warnings.extend(filter.conditions().iter().filter_map(doubts::of_spelling));
         warnings.extend(doubts::of_values(&call.caller.client, filter, reading).await);
     }
-    let end_of = |ranges| source.bookmark(&call, ranges, |range| range.end);
+    let end_of = |ranges| source.bookmark(ranges, |range| range.end);
     let recoveries = Recoveries::find(&call, &all).await?;
     warnings.extend(recoveries.warnings(call.name(), &all));
     let remaining = left(&rest) - recoveries.skipped(&rest);
@@ -121,7 +121,7 @@ pub async fn records(mut call: Call) -> HttpResult {
         next: if options.newest_first {
             end_of(&rest)
         } else {
-            source.bookmark(&call, &rest, |range| range.start)
+            source.bookmark(&rest, |range| range.start)
         },
         end: options.newest_first.then(|| end_of(&all)),
         left: (remaining > 0).then_some(remaining),

@@ -94,7 +94,7 @@ impl History {
         {
             let admin = admin.clone();
             let wanted = wanted.clone();
-            let stats = async move { admin.node_stats_with(&node.name, wanted).await };
+            let stats = async move { admin.node_stats(&node.name, wanted).await };
             asked.spawn(tokio::time::timeout(NODE_TIMEOUT, stats));
         }
         let mut nodes = Vec::new();

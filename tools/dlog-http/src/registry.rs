@@ -44,9 +44,6 @@ pub async fn answer(
     head: &Parts,
     mut upload: Upload,
 ) -> HttpResult {
-    if (gateway.level)() < dlog_registry::LEVEL {
-        return Ok(refusal(head, &Refusal::before_upgrade()));
-    }
     let body = upload.whole().await?;
     upload.reserve_decoded(COPIES * body.len()).await?;
     let gateway = Arc::clone(gateway);

@@ -20,8 +20,6 @@ use tonic::codegen::http::StatusCode;
 
 /// The most partitions whose offsets fit into the headers of the next request.
 pub const BOOKMARK_PARTITIONS_MAX: usize = 500;
-/// The feature level from which all nodes can parse a bookmark with a topic's id.
-const LEVEL_OF_TOPIC_IDS: u32 = 4;
 /// The values of `?read`.
 pub const READ_LEVELS: &[&str] = &["committed", "linearizable"];
 
@@ -51,16 +49,9 @@ pub struct Source {
 
 impl Source {
     /// One side of each range, as the text of a [`Bookmark`].
-    pub fn bookmark(&self, call: &Call, ranges: &Ranges, side: fn(&Range<u64>) -> u64) -> String {
+    pub fn bookmark(&self, ranges: &Ranges, side: fn(&Range<u64>) -> u64) -> String {
         let offsets = ranges.iter().map(|(partition, range)| (*partition, side(range))).collect();
-        // During an upgrade the next request may reach an older node. That would ignore an event's
-        // id in the newer form, and skip records.
-        let bookmark = if (call.gateway.level)() >= LEVEL_OF_TOPIC_IDS {
-            Bookmark { offsets, is_of_all: self.is_all, topic: Some(self.topic) }
-        } else {
-            Bookmark { offsets, ..Bookmark::default() }
-        };
-        bookmark.to_string()
+        Bookmark { offsets, is_of_all: self.is_all, topic: Some(self.topic) }.to_string()
     }
 
     /// Whether these ranges may have fewer records than offsets.

@@ -193,7 +193,7 @@ pub async fn list(mut call: Call) -> HttpResult {
         limit: if by_rate || is_search { 0 } else { limit },
         ..ListTopicsRequest::default()
     };
-    let mut found = admin.page_of_topics(wanted).await?;
+    let mut found = admin.list_topics(wanted).await?;
     if is_search {
         found.total = listing.select(&mut found.topics, |topic| &topic.name) as u32;
     }
@@ -326,7 +326,7 @@ pub async fn partitions(mut call: Call) -> HttpResult {
     };
     call.query.end()?;
     let found =
-        call.admin().page_of_partitions(call.names.first().map(String::as_str), wanted).await?;
+        call.admin().list_partitions(call.names.first().map(String::as_str), wanted).await?;
     Ok(HttpResponse::json(&PartitionJson::list(&found.topics)).with(TOTAL, found.total))
 }
 

@@ -139,7 +139,7 @@ impl Change<'_> {
             .problems
             .extend(failure.iter().map(|error| format!("dead letters are left out: {error}")));
 
-        let mut pass = Pass::new(self, known.old_progress, report);
+        let mut pass = Pass::new(self, report);
         pass.run(gone, Kind::Remembered).await?;
         pass.run(known.counted, Kind::Counted).await?;
         pass.run(known.unread, Kind::Unread).await?;

@@ -39,11 +39,7 @@ pub async fn choose(
     names: &[Name],
     problems: &mut Vec<String>,
 ) -> Result<Known, Error> {
-    let mut chosen = Known {
-        queue: known.queue.clone(),
-        old_progress: known.old_progress.clone(),
-        ..Known::default()
-    };
+    let mut chosen = Known { queue: known.queue.clone(), ..Known::default() };
     let mut by_name = BTreeMap::from_iter(names.iter().map(|name| (name.clone(), Vec::new())));
     let mut candidates = Jobs::open(change.client, candidates(known, names)).await;
     while let Some(job) = candidates.next().await? {

@@ -1,10 +1,9 @@
 //! [`Known`]: what a queue says of its jobs in one state, without a read of any record.
 
 use crate::choosing::Name;
-use crate::old_progress::OldProgress;
 use crate::ranges::{Offsets, length};
 use dlog_client::v1::{Death, JobRange, JobState, LetterRange};
-use dlog_client::{Admin, Error, ErrorCode};
+use dlog_client::{Admin, Error};
 
 #[derive(Default)]
 pub struct Known {
@@ -32,8 +31,6 @@ pub struct Known {
     pub hidden: u64,
     /// Whether the queue takes some of its delayed jobs for ready ones.
     pub(crate) has_unexamined: bool,
-    /// Below level 8, if the queue has a dead-letter topic.
-    pub(crate) old_progress: Option<OldProgress>,
 }
 
 #[derive(Clone, Copy)]
@@ -89,16 +86,13 @@ impl Known {
     ) -> Result<Known, Error> {
         let mut known = Known { queue: queue.to_owned(), ..Known::default() };
         // Letters come first, since their jobs join the others when they expire.
-        let has_letters = state == JobState::Dead && known.find_letters(admin, wanted).await?;
+        if state == JobState::Dead {
+            known.find_letters(admin, wanted).await?;
+        }
         let mut from = None;
         let mut count = 0;
         loop {
-            let mut page = match admin.page_of_jobs(queue, state, from).await {
-                Err(error) if error.code() == ErrorCode::Unsupported && has_letters => {
-                    return Ok(known);
-                }
-                page => page?,
-            };
+            let mut page = admin.page_of_jobs(queue, state, from).await?;
             if let Some(named) = wanted.named {
                 page.next = page.next.map(|next| named.skip_to_wanted(&page.jobs, next));
             }
@@ -113,19 +107,13 @@ impl Known {
         }
     }
 
-    /// Returns whether the queue can have letters.
-    async fn find_letters(&mut self, admin: &Admin, wanted: Wanted<'_>) -> Result<bool, Error> {
+    async fn find_letters(&mut self, admin: &Admin, wanted: Wanted<'_>) -> Result<(), Error> {
         let mut from = None;
         let mut tails = Vec::new();
         let mut tails_are_empty = false;
         let mut count = 0;
         loop {
-            let page = match admin.list_letters(&self.queue, from).await {
-                Err(error) if error.code() == ErrorCode::Unsupported => {
-                    return self.find_old_letters(admin).await;
-                }
-                page => page?,
-            };
+            let page = admin.list_letters(&self.queue, from).await?;
             tails.extend(page.tails);
             tails_are_empty |= page.tails_are_empty;
             for range in page.ranges {
@@ -142,7 +130,7 @@ impl Known {
             if from.is_none() || count >= wanted.enough {
                 self.has_more |= from.is_some();
                 self.add_tails(tails, tails_are_empty);
-                return Ok(true);
+                return Ok(());
             }
         }
     }
@@ -157,13 +145,6 @@ impl Known {
         self.counted.retain(|range| !offsets.has_first_of(range));
         self.unread.retain(|range| !offsets.has_first_of(range));
         if are_empty { self.empty_tails = tails } else { self.unread.extend(tails) }
-    }
-
-    async fn find_old_letters(&mut self, admin: &Admin) -> Result<bool, Error> {
-        let Some(progress) = OldProgress::of(admin, &self.queue).await? else { return Ok(false) };
-        self.unread = progress.unread(admin).await?;
-        self.old_progress = Some(progress);
-        Ok(true)
     }
 
     /// The number of jobs in [`Known::ranges`].

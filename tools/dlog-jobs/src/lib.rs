@@ -9,7 +9,6 @@ mod changing;
 mod choosing;
 mod known;
 mod listing;
-mod old_progress;
 mod partitions;
 mod pass;
 mod plan;

@@ -1,7 +1,6 @@
 //! [`Pass`]: reads letters in batches, and carries out the steps of a [`Redrive`] for each.
 
 use crate::changing::{Change, Report};
-use crate::old_progress::OldProgress;
 use crate::ranges::length;
 use crate::records::{Found, Records};
 use crate::redrive::{Action, Letter, Redrive, Step};
@@ -30,7 +29,6 @@ type Read = (Found, Option<Origin>);
 
 pub struct Pass<'a> {
     change: &'a Change<'a>,
-    old_progress: Option<OldProgress>,
     report: &'a mut Report,
     sender: Sender<'a>,
     /// How many letters were not sent, and why the first wasn't.
@@ -40,30 +38,12 @@ pub struct Pass<'a> {
 }
 
 impl<'a> Pass<'a> {
-    pub fn new(
-        change: &'a Change<'a>,
-        old_progress: Option<OldProgress>,
-        report: &'a mut Report,
-    ) -> Pass<'a> {
-        let sender = Sender::new(change, old_progress.is_some());
-        Pass {
-            change,
-            old_progress,
-            report,
-            sender,
-            failures: None,
-            unclaimed: 0,
-            is_stopped: false,
-        }
+    pub fn new(change: &'a Change<'a>, report: &'a mut Report) -> Pass<'a> {
+        let sender = Sender::new(change);
+        Pass { change, report, sender, failures: None, unclaimed: 0, is_stopped: false }
     }
 
     pub async fn run(&mut self, ranges: Vec<JobRange>, kind: Kind) -> Result<(), Error> {
-        if self.old_progress.is_some() && !ranges.is_empty() && self.change.jobs.is_some() {
-            self.report
-                .problems
-                .push("single letters need `dlog cluster finish-upgrade`".to_owned());
-            return Ok(());
-        }
         let mut missing: u64 =
             if kind == Kind::Unread { 0 } else { ranges.iter().map(length).sum() };
         let mut records = Records::new(self.change.client, ranges);
@@ -128,10 +108,7 @@ impl<'a> Pass<'a> {
             self.count(batch).await;
             return Ok(());
         }
-        match self.old_progress.clone() {
-            Some(progress) => self.redrive_in_order(batch, &progress).await,
-            None => self.redrive(batch, letters).await,
-        }
+        self.redrive(batch, letters).await
     }
 
     /// Reports what a real run would do.
@@ -170,26 +147,6 @@ impl<'a> Pass<'a> {
         }
     }
 
-    async fn redrive_in_order(
-        &mut self,
-        batch: &[Read],
-        progress: &OldProgress,
-    ) -> Result<(), Error> {
-        let own = own(batch);
-        let mut offsets =
-            Vec::from_iter(batch.iter().map(|(found, _)| (found.covered.clone(), true)));
-        if !self.change.discards() {
-            for (index, is_acknowledged) in own.iter().zip(self.send(batch, &own).await) {
-                offsets[*index].1 = is_acknowledged;
-            }
-        }
-        progress.settle(&self.change.client.admin(), offsets).await?;
-        if self.change.discards() {
-            self.report.discarded += own.len() as u64;
-        }
-        Ok(())
-    }
-
     /// Sends some letters of a batch, and returns whether each was acknowledged.
     async fn send(&mut self, batch: &[Read], indexes: &[usize]) -> Vec<bool> {
         let letter = |index: &usize| {
@@ -210,7 +167,7 @@ impl<'a> Pass<'a> {
             };
             self.failures.get_or_insert_with(|| (0, why())).0 += 1;
             // After a timeout, each further batch would wait as long.
-            self.is_stopped |= unsent.is_timeout() || self.old_progress.is_some();
+            self.is_stopped |= unsent.is_timeout();
         }
         are_acknowledged
     }

@@ -58,8 +58,6 @@ impl Unsent {
 
 pub struct Sender<'a> {
     change: &'a Change<'a>,
-    /// Whether nothing is sent after a letter that has failed.
-    stops_at_failure: bool,
     producer: Option<Producer>,
     /// `None` for those that don't exist.
     topics: BTreeMap<String, Option<Topic>>,
@@ -70,9 +68,9 @@ pub struct Sender<'a> {
 }
 
 impl<'a> Sender<'a> {
-    pub fn new(change: &'a Change<'a>, stops_at_failure: bool) -> Sender<'a> {
+    pub fn new(change: &'a Change<'a>) -> Sender<'a> {
         let (topics, written) = Default::default();
-        Sender { change, stops_at_failure, producer: None, topics, subscribed: None, written }
+        Sender { change, producer: None, topics, subscribed: None, written }
     }
 
     /// Looks up what [`Sender::send`] needs for the jobs of a topic, and returns its id if it
@@ -93,17 +91,11 @@ impl<'a> Sender<'a> {
         Ok(self.topics[name].map(|topic| topic.id))
     }
 
-    /// Returns the results in the order of the letters. If it stops at a failure, the later ones
-    /// have none.
+    /// Returns the results in the order of the letters.
     pub async fn send(&mut self, letters: Vec<(Origin, Record)>) -> Vec<Result<(), Unsent>> {
         let mut started = Vec::new();
         for (origin, record) in letters {
-            let delivery = self.start(origin, record).await;
-            let stops = self.stops_at_failure && delivery.is_err();
-            started.push(delivery);
-            if stops {
-                break;
-            }
+            started.push(self.start(origin, record).await);
         }
         let mut results = Vec::new();
         for delivery in started {
@@ -159,7 +151,6 @@ impl<'a> Sender<'a> {
         };
         let producer = match self.producer.take() {
             Some(known) => known,
-            None if self.stops_at_failure => self.change.client.fail_stop_producer(options)?,
             None => self.change.client.producer(options)?,
         };
         Ok(self.producer.insert(producer))

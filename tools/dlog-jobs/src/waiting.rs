@@ -50,10 +50,7 @@ impl Known {
             ready(&client, &described).await
         };
         known.list_delayed(&admin, wanted).await?;
-        known.failures = match admin.list_failures(queue).await {
-            Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
-            failures => failures?,
-        };
+        known.failures = admin.list_failures(queue).await?;
         if known.has_more {
             return Ok((known, None));
         }

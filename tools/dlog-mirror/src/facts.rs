@@ -18,8 +18,8 @@ pub type Known<T> = Result<T, String>;
 pub struct Facts {
     /// The source's id; `None` if it wasn't asked, or didn't answer.
     pub cluster: Option<String>,
-    /// dlog's time; `None` if it keeps no notes, because its upgrade isn't finished.
-    pub now_ms: Option<i64>,
+    /// dlog's time.
+    pub now_ms: i64,
     /// Sorted by name.
     pub topics: Vec<Topic>,
     /// The source's topics that are neither selected nor excluded.
@@ -294,7 +294,7 @@ impl Facts {
 
     /// The time since a mirror's copy last had all of its source.
     pub fn age_ms(&self, topic: &Topic) -> Option<u64> {
-        Some(self.now_ms?.abs_diff(topic.current_ms()?))
+        Some(self.now_ms.abs_diff(topic.current_ms()?))
     }
 }
 

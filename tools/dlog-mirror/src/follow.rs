@@ -159,7 +159,7 @@ impl Follower {
             });
             has_started |= kept.is_none();
             let mut job = kept.unwrap_or_else(|| Job {
-                copying: Copying::start(&self.mirror, facts, topic, Goal::Forever, since),
+                copying: Copying::start(&self.mirror, topic, Goal::Forever, since),
                 began: since,
                 pursued: None,
                 current_at: None,
@@ -218,18 +218,16 @@ impl Follower {
     async fn note_ages(&mut self) -> anyhow::Result<()> {
         let is_due = self.noted_at.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL);
         let mut notes = Vec::new();
-        if self.facts.now_ms.is_some() {
-            for topic in self.facts.topics.iter() {
-                let is_first = topic.own_notes().is_none_or(|notes| notes.current_ms == 0);
-                let current_at = self
-                    .jobs
-                    .get_mut(&key(topic))
-                    .and_then(|job| job.current_at.take_if(|_| is_due || is_first));
-                notes.extend(current_at.map(|at| CopyNote {
-                    age_ms: Some(at.elapsed().as_millis() as u64),
-                    ..topic.note()
-                }));
-            }
+        for topic in self.facts.topics.iter() {
+            let is_first = topic.own_notes().is_none_or(|notes| notes.current_ms == 0);
+            let current_at = self
+                .jobs
+                .get_mut(&key(topic))
+                .and_then(|job| job.current_at.take_if(|_| is_due || is_first));
+            notes.extend(current_at.map(|at| CopyNote {
+                age_ms: Some(at.elapsed().as_millis() as u64),
+                ..topic.note()
+            }));
         }
         if is_due && !notes.is_empty() {
             self.noted_at = Some(Instant::now());

@@ -36,8 +36,7 @@ use futures_util::{StreamExt, stream};
 use plan::Options;
 use progress::Progress;
 use retries::retry;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -53,9 +52,6 @@ pub struct Mirror {
     progress: Progress,
     /// The limit of silence in one request, and of the retries of a command that ends by itself.
     timeout: Duration,
-    /// The offsets that this process has committed, by group, topic and partition. A cluster that
-    /// keeps notes remembers them itself.
-    committed: Mutex<BTreeMap<(String, String, u32), u64>>,
 }
 
 impl Mirror {
@@ -68,7 +64,6 @@ impl Mirror {
             fetcher: Fetcher::new(rate),
             client,
             progress: Progress::default(),
-            committed: Mutex::default(),
         })
     }
 

@@ -40,7 +40,7 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
         mirror.check_options(&first).await?;
     }
     let mut facts = mirror.catch_up(first.clone(), began).await?;
-    if facts.now_ms.is_some() && !mirror.options.dry_run {
+    if !mirror.options.dry_run {
         let notes =
             facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring)).map(|topic| {
                 let ends = first.topic(&topic.name).and_then(|first| first.source_ends());
@@ -72,7 +72,7 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
         for topic in facts.topics.iter_mut().filter(|topic| topic.is_active()) {
             topic.notes = noted.topic(&topic.name).and_then(|noted| noted.notes.clone());
         }
-        facts.now_ms = facts.now_ms.and(noted.now_ms);
+        facts.now_ms = noted.now_ms;
     }
     Ok(Report::of(facts, mirror))
 }
@@ -172,7 +172,7 @@ impl Mirror {
             .filter(|(_, topic)| only.is_none_or(|names| names.contains(&topic.name)));
         let chosen = chosen.filter(|(_, topic)| facts.is(topic, State::Mirroring));
         let mut all = Vec::from_iter(
-            chosen.map(|(at, topic)| (at, Copying::start(self, facts, topic, goal, since))),
+            chosen.map(|(at, topic)| (at, Copying::start(self, topic, goal, since))),
         );
         let finished = join_all(all.iter_mut().map(|(_, copying)| copying.finish()));
         if goal == Goal::Check {

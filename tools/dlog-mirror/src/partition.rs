@@ -2,7 +2,7 @@
 //! copy's end, so it needn't know what became of its last append.
 
 use super::Mirror;
-use super::facts::{Facts, History, Task, Topic};
+use super::facts::{History, Task, Topic};
 use super::history::{Diverged, Tail};
 use super::progress::Lag;
 use super::reader::{Chunk, Reader};
@@ -50,13 +50,7 @@ pub struct Copying {
 
 impl Copying {
     /// Metadata of the source from before `since` is known to be wrong.
-    pub fn start(
-        mirror: &Arc<Mirror>,
-        facts: &Facts,
-        topic: &Topic,
-        goal: Goal,
-        since: Instant,
-    ) -> Copying {
+    pub fn start(mirror: &Arc<Mirror>, topic: &Topic, goal: Goal, since: Instant) -> Copying {
         let mut copying = Copying { tasks: JoinSet::new(), found: Vec::new() };
         let diverged = CancellationToken::new();
         let rules = Rules {
@@ -64,7 +58,6 @@ impl Copying {
             compacts: topic.source_settings().cleanup_policy().compacts(),
             loses_at_log_start: topic.loses_at_log_start(),
             has_own_retention: topic.has_own_retention(&mirror.options.config),
-            keeps_notes: facts.now_ms.is_some(),
             goal,
         };
         for (target, before) in topic.targets().zip(&topic.partitions) {
@@ -119,7 +112,6 @@ struct Rules {
     compacts: bool,
     loses_at_log_start: bool,
     has_own_retention: bool,
-    keeps_notes: bool,
     goal: Goal,
 }
 
@@ -308,9 +300,7 @@ impl Partition {
             is_skipped,
         };
         // What expires during the first copy would be gone from a complete one too.
-        if self.rules.keeps_notes
-            && (is_skipped || self.was_complete || self.rules.has_own_retention)
-        {
+        if is_skipped || self.was_complete || self.rules.has_own_retention {
             let topic = self.target.topic.clone();
             let note = CopyNote {
                 topic,

@@ -14,7 +14,7 @@ mod topics;
 pub use groups::differences;
 pub use records::may_lack_tombstones;
 
-use super::facts::{Config, Facts, State};
+use super::facts::{Config, Facts};
 use super::selection::Selection;
 use super::verdict::{Finding, Severity, Verdict, list};
 use dlog_client::v1::GroupPosition;
@@ -186,16 +186,6 @@ fn passed_over(facts: &Facts, options: &Options, plan: &mut Plan) {
             Severity::Obstacle,
             detail,
             "give one --group for each name",
-        ));
-    }
-    let is_ending = options.purpose == Purpose::Promote
-        && facts.topics.iter().any(|it| facts.is(it, State::Mirroring));
-    if is_ending && facts.now_ms.is_none() {
-        plan.find(Finding::new(
-            "upgrade_unfinished",
-            Severity::Warning,
-            dlog_format::COUNTED_PRODUCERS.into(),
-            "",
         ));
     }
 }

@@ -131,15 +131,13 @@ pub async fn finish(
             topic.copied_partitions().iter().map(|it| it.copy.as_ref().map_or(0, |it| it.end)),
         )
     };
-    if facts.now_ms.is_some() {
-        let notes = chosen
-            .iter()
-            .map(|at| &facts.topics[*at])
-            .map(|topic| CopyNote { ends: ends(topic), ..topic.note() });
-        send_notes(client, notes.collect())
-            .await
-            .context("can't note where the topics end; nothing was promoted")?;
-    }
+    let notes = chosen
+        .iter()
+        .map(|at| &facts.topics[*at])
+        .map(|topic| CopyNote { ends: ends(topic), ..topic.note() });
+    send_notes(client, notes.collect())
+        .await
+        .context("can't note where the topics end; nothing was promoted")?;
     change_all(false).await?;
     for at in chosen {
         let topic = &mut facts.topics[at];

@@ -30,7 +30,7 @@ const OTHERS: [&str; 11] = [
     DISCARD,
     PARTITIONER,
 ];
-/// Its default is 1 only in dlog, which syncs every record. That identifies older versions too.
+/// Its default is 1 only in dlog, which syncs every record.
 const FLUSH: &str = "flush.messages";
 
 /// The names to ask the source for.
@@ -40,11 +40,6 @@ pub fn keys() -> Vec<&'static str> {
 
 pub fn is_of_dlog(settings: &[SourceSetting]) -> bool {
     settings.iter().any(|it| it.name == FLUSH && it.value == "1" && it.origin == Origin::Default)
-}
-
-/// Whether the source is a dlog that doesn't report the settings that Kafka lacks.
-pub fn hides_its_own(settings: &[SourceSetting]) -> bool {
-    is_of_dlog(settings) && settings.iter().all(|setting| setting.name != PARTITIONER)
 }
 
 /// dlog's name for a setting, and the value as dlog lists it.

@@ -62,7 +62,6 @@ impl Mirror {
             Err(error) if error.code() == ErrorCode::InvalidArgument => {
                 Err(ExitError::usage(&error.detail().message))
             }
-            Err(error) if error.code() == ErrorCode::Unsupported => Err(error.into()),
             _ => Ok(()),
         }
     }
@@ -196,25 +195,17 @@ impl Mirror {
         if positions.is_empty() {
             return Ok(());
         }
-        if facts.now_ms.is_some() {
-            let id_of = |at: &GroupPosition| {
-                Some((at.topic.clone(), facts.topic(&at.topic)?.copy.as_ref()?.id))
-            };
-            let topic_ids = positions.iter().filter_map(id_of).collect();
-            let request = CommitPositionsRequest {
-                group: group.to_owned(),
-                membership: None,
-                positions: positions.to_vec(),
-                topic_ids,
-            };
-            return admin.commit_copied(request).await;
-        }
-        admin.set_positions(group, positions.to_vec()).await?;
-        let written = positions
-            .iter()
-            .map(|at| ((group.to_owned(), at.topic.clone(), at.partition), at.offset));
-        self.committed.lock().expect("no holder panics").extend(written);
-        Ok(())
+        let id_of = |at: &GroupPosition| {
+            Some((at.topic.clone(), facts.topic(&at.topic)?.copy.as_ref()?.id))
+        };
+        let topic_ids = positions.iter().filter_map(id_of).collect();
+        let request = CommitPositionsRequest {
+            group: group.to_owned(),
+            membership: None,
+            positions: positions.to_vec(),
+            topic_ids,
+        };
+        admin.commit_copied(request).await
     }
 }
 

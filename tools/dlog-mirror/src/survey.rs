@@ -27,15 +27,18 @@ pub(super) const NAMELESS: &str = "dlog has no groups without a name";
 /// If dlog doesn't answer.
 pub async fn own_side(client: &Client, selection: &Selection) -> anyhow::Result<Facts> {
     client.direct().metadata(MetadataRequest { fresh: true, ..MetadataRequest::default() }).await?;
-    let copies = client.admin().list_partitions(None).await.context("can't list dlog's topics")?;
-    let notes = match client.admin().describe_copies().await {
-        Err(error) if error.code() == ErrorCode::Unsupported => None,
-        described => Some(described.context("can't read dlog's notes on its copies")?),
-    };
-    let now_ms = notes.as_ref().map(|notes| notes.now_ms);
+    let copies = client
+        .admin()
+        .list_partitions(None, Default::default())
+        .await
+        .context("can't list dlog's topics")?
+        .topics;
+    let notes = client.admin().describe_copies().await;
+    let notes = notes.context("can't read dlog's notes on its copies")?;
+    let now_ms = notes.now_ms;
     let mut topics =
         BTreeMap::from_iter(copies.into_iter().map(|copy| (copy.name.clone(), topic_of(copy))));
-    for notes in notes.into_iter().flat_map(|notes| notes.copies) {
+    for notes in notes.copies {
         let named = || Topic { name: notes.topic.clone(), ..Topic::default() };
         topics.entry(notes.topic.clone()).or_insert_with(named).notes =
             Some(CopyDescription::clone(&notes));
@@ -266,13 +269,12 @@ impl Mirror {
 
     /// dlog counts a record's age from its arrival, which is no earlier than its time stamp or its
     /// topic.
-    async fn find_aged(&self, topic: &mut Topic, now_ms: Option<i64>) {
+    async fn find_aged(&self, topic: &mut Topic, now_ms: i64) {
         let Some(limit) = topic.copy.as_ref().and_then(|copy| parsed(&copy.config).age_limit())
         else {
             return;
         };
-        let oldest_kept =
-            now_ms.unwrap_or_else(dlog_format::units::now_ms).saturating_sub_unsigned(limit);
+        let oldest_kept = now_ms.saturating_sub_unsigned(limit);
         if topic.own_notes().is_some_and(|notes| notes.created_ms > oldest_kept + SOON_MS) {
             return;
         }
@@ -308,7 +310,7 @@ impl Mirror {
         };
         groups.all.retain(|group| group.source.as_ref().map_or(true, is_needed));
         let describe = async |group: &mut Group| {
-            let described = self.describe_group(group, facts.now_ms.is_some()).await;
+            let described = self.describe_group(group).await;
             group.copy = described.map_err(|error| format!("{error:#}"));
         };
         together(groups.all.iter_mut().map(describe)).await;
@@ -316,27 +318,14 @@ impl Mirror {
         Ok(())
     }
 
-    async fn describe_group(&self, group: &Group, keeps_notes: bool) -> anyhow::Result<GroupCopy> {
+    async fn describe_group(&self, group: &Group) -> anyhow::Result<GroupCopy> {
         let name = group.name.as_str();
         anyhow::ensure!(!name.is_empty(), NAMELESS);
         let admin = self.client.admin();
-        let described = if keeps_notes {
-            admin.describe_copied(name).await.map(|group| {
-                (
-                    group.has_members,
-                    Vec::from_iter(
-                        group.positions.into_iter().map(|at| (at.position, at.copied_offset)),
-                    ),
-                )
-            })
-        } else {
-            admin.describe_group(name).await.map(|group| {
-                (
-                    !group.members.is_empty(),
-                    Vec::from_iter(group.positions.into_iter().map(|lag| (lag.position, None))),
-                )
-            })
-        };
+        let described = admin.describe_copied(name).await.map(|group| {
+            let positions = group.positions.into_iter().map(|at| (at.position, at.copied_offset));
+            (group.has_members, Vec::from_iter(positions))
+        });
         let (has_members, positions) = match described {
             Err(error) if error.code() == ErrorCode::UnknownGroup => Default::default(),
             described => described?,
@@ -352,12 +341,8 @@ impl Mirror {
                 definition => Some(definition?.settings),
             },
         };
-        let committed = self.committed.lock().expect("no holder panics");
         let positions = positions.into_iter().filter_map(|(position, copied)| {
             let at = position?;
-            let copied = copied.or_else(|| {
-                committed.get(&(name.to_owned(), at.topic.clone(), at.partition)).copied()
-            });
             Some((
                 (at.topic, at.partition),
                 Committed { offset: at.offset, metadata: at.metadata, copied },

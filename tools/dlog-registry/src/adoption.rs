@@ -2,7 +2,6 @@
 
 use crate::batch::{Edit, Standing, id_after};
 use crate::candidate::{holders, unsupported_in};
-use crate::change::check_level;
 use crate::error::{Code, Result, unsupported};
 use crate::{SchemaRegistry, settings, subject};
 use dlog_client::{Client, ErrorCode};
@@ -32,7 +31,6 @@ impl SchemaRegistry {
     /// # Errors
     /// While another registry runs, and if `next_id` was given before.
     pub async fn adopt(&self, client: &Client, next_id: Option<u32>) -> Result<Adopted> {
-        check_level(client).await?;
         check_stopped(client).await?;
         let mut change = self.begin(client);
         change.adopts = true;

@@ -15,7 +15,7 @@ use dlog_schema::Kind;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
-/// Version 0.6 wrote only this header, and takes a record without it for another registry's.
+/// Version 0.6 wrote only this header.
 const OLD_HEADER: &str = "dlog.schema.add";
 /// The number is random, so that two restores of one backup go on at different ids.
 const SKIPPED_IDS: RangeInclusive<u32> = 100_000..=1_000_000;
@@ -123,8 +123,7 @@ impl Place<'_> {
         let mut records = edits
             .map(|edits| Vec::from_iter(edits.into_iter().flat_map(|edit| self.records(edit))));
         for (offset, record) in (end.0..).zip(records.iter_mut().flatten()) {
-            let old = Header { key: OLD_HEADER.to_owned(), value: Some("1".into()) };
-            record.headers.extend([old, self.header(Offset(offset))]);
+            record.headers.push(self.header(Offset(offset)));
         }
         Batch { topic: self.state.topic(), end, records, has_change: true }
     }

@@ -2,7 +2,7 @@
 
 use crate::batch::{Batch, Edit, Place};
 use crate::error::{Code, Refusal, Result};
-use crate::{Host, LEVEL, SchemaRegistry};
+use crate::{Host, SchemaRegistry};
 use dlog_client::v1::TopicDescription;
 use dlog_client::{Client, Error, ErrorCode, NewTopic, Offset};
 use dlog_core::{copy, text};
@@ -48,7 +48,6 @@ impl SchemaRegistry {
         client: &Client,
         judge: impl Fn(&State) -> Result<(Vec<Edit>, T)>,
     ) -> Result<T> {
-        check_level(client).await?;
         let mut change = self.begin(client);
         loop {
             let view = self.topic().catch_up(client).await?;
@@ -63,20 +62,6 @@ impl SchemaRegistry {
                 return Ok(answer);
             }
         }
-    }
-}
-
-pub async fn check_level(client: &Client) -> Result<()> {
-    let is_ready = client.security().feature_level().await?.is_some_and(|level| level >= LEVEL);
-    is_ready.then_some(()).ok_or_else(Refusal::before_upgrade)
-}
-
-impl Refusal {
-    pub fn before_upgrade() -> Refusal {
-        Code::Unavailable.refusal(format!(
-            "the schema registry needs feature level {LEVEL}\n\
-             next: once all nodes run version 0.7, run `dlog cluster finish-upgrade`"
-        ))
     }
 }
 
@@ -142,19 +127,14 @@ impl Change<'_> {
         let config =
             [("cleanup.policy", "compact"), ("max.batch.bytes", "8MiB"), (PROTECTED, "true")];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let mut topic = NewTopic {
+        let topic = NewTopic {
             name: name.to_owned(),
             partitions: 1,
             config,
             if_not_exists: true,
             ..NewTopic::default()
         };
-        let mut created = self.client.admin().create_topic(topic.clone()).await;
-        // A cluster below level 7 protects no topic.
-        if created.as_ref().is_err_and(|error| error.code() == ErrorCode::Unsupported) {
-            topic.config.remove(PROTECTED);
-            created = self.client.admin().create_topic(topic).await;
-        }
+        let created = self.client.admin().create_topic(topic).await;
         created.map(drop).map_err(|error: Error| {
             let is_denied = error.code() == ErrorCode::PermissionDenied;
             let advice =

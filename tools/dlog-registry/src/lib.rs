@@ -26,9 +26,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-/// The feature level of the API. Version 0.6 would add no schema after a config or a deletion.
-pub const LEVEL: u32 = 8;
-
 /// Where a registry runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {

@@ -174,7 +174,12 @@ impl<'a> Plan<'a> {
         args: &ApplyArgs,
     ) -> anyhow::Result<Plan<'a>> {
         let mut plan = Plan::default();
-        let listed = client.admin().list_topics().await.context("can't list the topics")?;
+        let listed = client
+            .admin()
+            .list_topics(Default::default())
+            .await
+            .context("can't list the topics")?
+            .topics;
         let listed = BTreeMap::from_iter(listed.iter().map(|topic| (topic.id, topic)));
         let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
         let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));

@@ -127,7 +127,7 @@ async fn list(args: ShowArgs, kind: Kind) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
     let groups = client
         .admin()
-        .list_groups()
+        .list_groups(Default::default())
         .await
         .with_context(|| format!("can't list the {}s", kind.word()))?;
     let mut groups = dlog_jobs::without_bookkeeping(&client.admin(), groups).await;

@@ -245,9 +245,10 @@ async fn list_tables(args: ListArgs) -> anyhow::Result<Exit> {
         .connect()
         .await?
         .admin()
-        .list_partitions(None)
+        .list_partitions(None, Default::default())
         .await
-        .context("can't list the tables")?;
+        .context("can't list the tables")?
+        .topics;
     for table in topics.iter().filter(|topic| topic::tables::partitioner(&topic.config).is_some()) {
         if args.output.is_json() {
             out::json(&serde_json::json!({ "table": table.name }))?

@@ -58,9 +58,9 @@ async fn list(args: ListArgs) -> anyhow::Result<Exit> {
     let all = args.topics.is_empty().then_some(None);
     let mut topics = Vec::new();
     for topic in asked.chain(all) {
-        let found = client.admin().list_partitions(topic).await;
+        let found = client.admin().list_partitions(topic, Default::default()).await;
         let found = similar::explain(&client.admin(), topic.unwrap_or_default(), found).await;
-        topics.extend(found.context("can't list the partitions")?);
+        topics.extend(found.context("can't list the partitions")?.topics);
     }
     if args.output.is_json() {
         out::json(&partitions_json(&topics))?;

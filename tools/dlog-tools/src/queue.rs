@@ -251,18 +251,6 @@ impl ChangeArgs {
     }
 }
 
-/// Until the upgrade to version 0.7 is finished, a queue finds its dead jobs only in its present
-/// dead-letter topic.
-fn hidden_letters(before: &QueueDescription, settings: &QueueSettings) -> Option<String> {
-    let old = before.dead_letter.as_ref()?;
-    (before.dead_waiting.is_none() && settings.dead_letter.as_ref()? != old).then(|| {
-        format!(
-            "warning: `dlog queue retry` misses the letters in {old}, until that is the \
-             dead-letter topic again"
-        )
-    })
-}
-
 fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
     let settings = args.settings()?;
     let topics = Vec::from_iter(args.topic.iter().map(TopicName::as_str));
@@ -276,8 +264,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         let started = std::collections::BTreeSet::from_iter(
             started.filter(|topic| topics.contains(&topic.as_str())),
         );
-        let needs_before =
-            args.dead_letter.is_some() || args.delay_max.is_some() || args.ordered == Some(true);
+        let needs_before = args.delay_max.is_some() || args.ordered == Some(true);
         let before = if needs_before && mode == v1::QueueMode::Alter {
             Some(
                 admin
@@ -292,7 +279,6 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         risks.extend(
             before.iter().filter_map(|it| queue_losses::warning_of_lower_limit(it, &settings)),
         );
-        risks.extend(before.iter().filter_map(|it| hidden_letters(it, &settings)));
         if confirm::warn(risks) {
             confirm::consent(args.confirm.yes, &format!("Let queue {shown} lose such jobs?"))
                 .await?;

@@ -399,12 +399,7 @@ pub async fn waiting_letters(
 /// is deleted.
 pub async fn dead_jobs(admin: &Admin, queue: &str) -> Result<Vec<JobRange>, Error> {
     match admin.list_jobs(queue, JobState::Dead).await {
-        Err(error)
-            if matches!(
-                error.code(),
-                ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
-            ) =>
-        {
+        Err(error) if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) => {
             Ok(Vec::new())
         }
         listed => Ok(listed?.jobs),

@@ -213,7 +213,12 @@ async fn note_inherited(client: &Client, name: &str) {
 
 async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let client = args.client.connect().await?;
-    let topics = client.admin().list_topics().await.context("can't list the topics")?;
+    let topics = client
+        .admin()
+        .list_topics(Default::default())
+        .await
+        .context("can't list the topics")?
+        .topics;
     if args.output.is_json() {
         out::json(&show::topic::list_json(&topics))?;
     } else {

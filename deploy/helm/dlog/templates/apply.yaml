@@ -1,4 +1,3 @@
-{{- /* After `helm upgrade --reuse-values` from 0.7 there is no `apply`. */}}
 {{- $apply := .Values.apply | default dict }}
 {{- if or $apply.topics $apply.queues $apply.users }}
 {{- $name := printf "%s-apply" (include "dlog.name" .) }}

@@ -1,5 +1,4 @@
-{{- /* After `helm upgrade --reuse-values` from 0.3 there is no `sql`. */}}
-{{- if (.Values.sql).enabled }}
+{{- if .Values.sql.enabled }}
 {{- $name := printf "%s-sql" (include "dlog.name" .) }}
 {{- $labels := dict "app.kubernetes.io/name" "dlog-sql" "app.kubernetes.io/instance" .Release.Name | toJson }}
 apiVersion: v1

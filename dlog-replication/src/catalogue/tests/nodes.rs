@@ -25,7 +25,6 @@ fn a_node_has_an_address_for_each_listener() {
     let further = vec!["localhost:1".to_owned(), "lan:1".to_owned()];
     let more = RegisterNode { boot: 2, further_client_addresses: further, ..register(2, "") };
     let (more, one) = (CommandBody::RegisterNode(more), boots(2, 3));
-    assert_eq!((more.level(), one.level()), (3, 0), "an older node would forget the others");
     apply(&mut catalogue, more);
     let told = |catalogue: &Catalogue, node| {
         let info = catalogue.node(NodeId(node)).expect("registered").clone();

@@ -132,11 +132,6 @@ fn a_topic_that_is_made_anew_begins_above_the_terms_of_the_old_one() {
     };
     let gone = |catalogue: &mut Catalogue, name: &str, greatest_term| {
         let body = CommandBody::DeleteTopic(DeleteTopic { greatest_term, ..delete(name) });
-        assert_eq!(
-            body.level(),
-            if greatest_term > 0 { 3 } else { 0 },
-            "an older node would forget it"
-        );
         apply(catalogue, body);
         let entries = catalogue.entries();
         assert_eq!(Catalogue::load(catalogue.applied(), entries), Ok(catalogue.clone()));

@@ -2,7 +2,6 @@
 
 use super::racks::join;
 use super::*;
-use crate::level::{LEVEL, LEVEL_OF_TOPIC_SPREAD};
 
 /// How many partitions of a topic each node should lead.
 fn leaders(catalogue: &Catalogue, topic: &str) -> Vec<usize> {
@@ -16,8 +15,8 @@ fn gap(counts: &[usize]) -> usize {
 }
 
 /// Three nodes with the coordinators and a topic of 12 partitions become five.
-fn grown(level: u32) -> Catalogue {
-    let mut catalogue = founded_at(level, &["", "", ""]);
+fn grown() -> Catalogue {
+    let mut catalogue = founded(&["", "", ""]);
     create_topic(&mut catalogue, "orders", 12, 3);
     apply(&mut catalogue, CommandBody::CreateCoordinators(CreateCoordinators::default()));
     confirm_all(&mut catalogue, |_| true);
@@ -27,12 +26,11 @@ fn grown(level: u32) -> Catalogue {
 }
 
 #[test]
-fn new_nodes_get_their_share_of_each_topic_once_the_upgrade_is_finished() {
-    let catalogue = grown(LEVEL);
+fn new_nodes_get_their_share_of_each_topic() {
+    let catalogue = grown();
     for topic in ["orders", "__coordinator"] {
         assert!(gap(&leaders(&catalogue, topic)) <= 1, "{:?}", leaders(&catalogue, topic));
     }
-    assert!(gap(&leaders(&grown(LEVEL_OF_TOPIC_SPREAD - 1), "orders")) > 1);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::catalogue::placement::copysets;
 use crate::command::{CreateTopic, NodeSet, RaiseLevel, SetMetadataVoters};
 use crate::health::health;
-use crate::level::LEVEL_OF_RACKS;
+use crate::level::past;
 use crate::quorum::majority;
 use crate::support_tests::create;
 use crate::voters::{Observed, improve};
@@ -166,9 +166,8 @@ fn what_an_operator_placed_stays_with_a_warning() {
 }
 
 #[test]
-fn nothing_changes_before_the_upgrade_is_finished() {
-    let mut catalogue =
-        founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "c", "b", "c", "d", "d"]);
+fn an_old_command_places_as_it_did_and_the_planner_then_spreads() {
+    let mut catalogue = founded_at(past::RACKS - 1, &["a", "a", "a", "b", "c", "b", "c", "d", "d"]);
     let sets = |catalogue: &Catalogue| {
         let numbers =
             |set: &Vec<NodeId>| String::from_iter(set.iter().map(|node| node.0.to_string()));
@@ -189,26 +188,18 @@ fn nothing_changes_before_the_upgrade_is_finished() {
             intent: 0,
         }),
     );
-    assert_eq!(
-        (settle_voters(&mut catalogue), settle(&mut catalogue, &[])),
-        (1, 0),
-        "only rack d has no voter"
-    );
-    assert!(warnings(&catalogue).iter().any(|(_, next)| next.ends_with("finish-upgrade")));
-    apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RACKS }));
+    apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: past::RACKS }));
     assert_eq!(settle(&mut catalogue, &[]), 1);
     copysets(&catalogue, 5).sets().iter().for_each(|set| assert_best(&catalogue, set));
 }
 
 #[test]
 fn five_voters_in_three_racks_are_two_two_and_one() {
-    let mut catalogue =
-        founded_at(LEVEL_OF_RACKS - 1, &["a", "a", "a", "b", "b", "b", "c", "c", "c"]);
-    assert_eq!(settle_voters(&mut catalogue), 1);
+    let mut catalogue = founded(&["a", "a", "a", "b", "b", "b", "c", "c", "c"]);
+    settle_voters(&mut catalogue);
     let nodes = vec![1, 2, 3, 4, 7];
     apply(&mut catalogue, CommandBody::SetMetadataVoters(SetMetadataVoters { nodes, intent: 0 }));
-    assert_eq!((settle_voters(&mut catalogue), warnings(&catalogue).len()), (0, 1));
-    apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL_OF_RACKS }));
+    assert_eq!(warnings(&catalogue).len(), 1);
     assert_eq!(settle_voters(&mut catalogue), 1);
     assert_eq!(survived(&catalogue, &catalogue.metadata_voters().intended), 1);
 }

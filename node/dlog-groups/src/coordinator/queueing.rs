@@ -245,11 +245,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     fn allowance(&self) -> Allowance {
         Allowance {
-            stores_letters: self.allows_letters,
-            stores_lock_ends: self.allows_lock_ends,
-            stores_lock_rests: self.allows_lock_rests,
-            is_large: self.allows_large_queues,
-            may_keep_dead: self.allows_dead_jobs && self.dead_ranges < COORDINATOR_DEAD_RANGES_MAX,
+            may_keep_dead: self.dead_ranges < COORDINATOR_DEAD_RANGES_MAX,
             may_keep_reasons: self.reasons < COORDINATOR_REASONS_MAX,
             coordinator_bytes: self.queue_bytes,
         }

@@ -1,4 +1,4 @@
-//! [`Allowance`]: what a coordinator lets a queue store, by the cluster's level and the room left.
+//! [`Allowance`]: what a coordinator lets a queue store, by the room that is left.
 //!
 //! The limits are the same on every node. Together they keep a coordinator's queues below three
 //! quarters of [`STATE_BYTES_MAX`](dlog_core::limits::STATE_BYTES_MAX), unless their names are long.
@@ -7,8 +7,6 @@ use dlog_core::limits::MIB;
 
 /// The most bytes of runs in a queue, and in all queues of a coordinator.
 const BYTES_MAX: [usize; 2] = [80 * MIB, 96 * MIB];
-/// The same below level 10.
-const OLD_BYTES_MAX: [usize; 2] = [8 * MIB, 64 * MIB];
 /// With more ranges of dead jobs in a queue, or in all queues of a coordinator, further ones are
 /// dropped.
 pub(super) const QUEUE_DEAD_RANGES_MAX: usize = 250_000;
@@ -18,11 +16,6 @@ pub(crate) const COORDINATOR_REASONS_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Allowance {
-    pub(crate) stores_letters: bool,
-    pub(crate) stores_lock_ends: bool,
-    pub(crate) stores_lock_rests: bool,
-    /// Whether it has the higher limits, and stores why jobs have failed.
-    pub(crate) is_large: bool,
     pub(crate) may_keep_dead: bool,
     pub(crate) may_keep_reasons: bool,
     /// The bytes of all queues' runs after the last step.
@@ -44,7 +37,7 @@ pub(super) enum Fill {
 
 impl Allowance {
     pub(super) fn fill(self, queue_bytes: usize) -> Fill {
-        let [of_queue, of_all] = if self.is_large { BYTES_MAX } else { OLD_BYTES_MAX };
+        let [of_queue, of_all] = BYTES_MAX;
         match (8 * queue_bytes / of_queue).max(8 * self.coordinator_bytes / of_all) {
             ..4 => Fill::Low,
             4..7 => Fill::Half,

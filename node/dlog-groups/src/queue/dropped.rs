@@ -42,7 +42,7 @@ impl Queue {
             Dropped::with_topic(&it.progress(turn.now.monotonic), turn.now.wall_ms())
         });
         let dropped = each.fold(Dropped::default(), Dropped::plus);
-        if self.allowance.stores_letters && dropped.count > 0 {
+        if dropped.count > 0 {
             self.add_dropped(turn, dropped);
         }
         self.drop_topics(turn, &is_deleted);

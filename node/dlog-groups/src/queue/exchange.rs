@@ -232,7 +232,7 @@ pub struct Buried {
     /// Those below this offset had no records any more.
     #[prost(uint64, tag = "3")]
     pub log_start: u64,
-    /// Where the copies are. Nodes before version 0.7 don't say.
+    /// Where the copies are.
     #[prost(message, optional, tag = "4")]
     pub letters: Option<Span>,
     /// The jobs of the copies, in their order.

@@ -22,11 +22,7 @@ impl Queue {
         turn: &mut Turn<'_>,
         Buried { letters, jobs, .. }: &Buried,
     ) {
-        // A tail proves that the upgrade is finished, even if this node's catalogue is behind.
         let Some(letters) = *letters else { return };
-        if !self.allowance.stores_letters && self.letters.tails.is_empty() {
-            return;
-        }
         if !(self.definition.settings.remembers && self.keeps_dead()) {
             return self.letters.pass(turn.changes, letters);
         }

@@ -34,11 +34,8 @@ impl Jobs {
     /// Jobs whose lock begins now.
     pub(super) fn locked(step: &Step<'_>, held: Held, deliveries: u32) -> Jobs {
         let due = step.now.monotonic.plus(step.settings.lock);
-        let until_ms = if step.stores_lock_ends && step.settings.lock > SHORT_LOCK_MAX {
-            step.now.stored_end(due)
-        } else {
-            None
-        };
+        let until_ms =
+            if step.settings.lock > SHORT_LOCK_MAX { step.now.stored_end(due) } else { None };
         let held = Box::new(Held { until_ms, rest_ms: None, ..held });
         Jobs { deliveries, state: State::Locked(held), due }
     }

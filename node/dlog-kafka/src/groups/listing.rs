@@ -7,7 +7,6 @@ use dlog_groups::group::SOLE_READER;
 use dlog_groups::request::{Described, DescribedMember, Listed, PhaseName};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::groups::finding::own_groups;
-use dlog_replication::level::LEVEL_OF_PRESETS;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -133,9 +132,8 @@ fn describe_one(response: DescribedGroup, group: Described) -> DescribedGroup {
 /// Deletes groups without members, and their committed offsets.
 pub async fn delete(broker: &Broker, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
     let mut results = Vec::new();
-    let keeps_settings = broker.context().catalogue().level() >= LEVEL_OF_PRESETS;
     for group in request.groups_names {
-        let delete = Request::Delete { group: group.to_string(), keeps_settings };
+        let delete = Request::Delete { group: group.to_string(), keeps_settings: true };
         let error = ask(broker, ApiKey::DeleteGroups, &group, delete).await.err();
         let result =
             DeletableGroupResult::default().with_error_code(error.map_or(0, |error| error.code()));

@@ -10,7 +10,7 @@ use dlog_groups::shared::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::admin::group_session;
 use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::api::groups::members::{check_level, look_up};
+use dlog_node::api::groups::members::look_up;
 use dlog_node::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
@@ -68,7 +68,6 @@ async fn exchange(
         request.subscribed_topic_names.iter().flatten().map(|name| name.as_str()),
     )?;
     check(request)?;
-    check_level(&broker.metadata).await?;
     let catalogue = catalogue_for(context, &broker.metadata, group, |_| epoch != JOINS).await?;
     let subscribes =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();

@@ -7,7 +7,7 @@ use super::sessions::{CLOSES, Key, Named, OPENS, Opened, ShareSession};
 use crate::errors::KafkaError;
 use crate::{Broker, topic_ids};
 use bytes::BytesMut;
-use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_core::error::ErrorDetail;
 use dlog_core::limits::MIB;
 use dlog_core::queue::WAIT_MAX;
 use dlog_groups::queue::exchange::{Exchange, Lock};
@@ -48,10 +48,7 @@ async fn key_of(
     if [group, member].iter().any(|id| id.is_empty() || id.len() > NAME_BYTES_MAX) {
         return Err(invalid("the ids of group and member have 1 to 1024 bytes"));
     }
-    match broker.queues.check_usable(group).await {
-        Err(error) if error.code == ErrorCode::Unsupported => Err(super::refusal(error)),
-        _ => Ok((group.to_owned(), member.to_owned())),
-    }
+    Ok((group.to_owned(), member.to_owned()))
 }
 
 fn of_session(error: ResponseError) -> KafkaError {

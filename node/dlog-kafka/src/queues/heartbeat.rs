@@ -13,6 +13,7 @@ use dlog_groups::request::{NAME_BYTES_MAX, Partition};
 use dlog_groups::shared::{JOINS, LEAVES};
 use dlog_node::api::each_partition;
 use dlog_node::api::groups::finding::catalogue_for;
+use dlog_node::api::queues::QueueApi;
 use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::v1::ConfigureQueueRequest;
 use kafka_protocol::ResponseError;
@@ -44,7 +45,7 @@ async fn exchange(
     // The queue gains them for all its workers, so seeing them is not enough.
     names().try_for_each(|name| broker.may(Permission::topic(Operation::Read, name)))?;
     check(request)?;
-    broker.queues.check_usable(queue).await.map_err(refusal)?;
+    QueueApi::check_name(queue).map_err(refusal)?;
 
     let valid = names()
         .filter_map(|name| name.parse::<TopicName>().ok())

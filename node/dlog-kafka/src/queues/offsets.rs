@@ -9,6 +9,7 @@ use dlog_groups::queue::{Answer, Request};
 use dlog_groups::request::CommittedOffset;
 use dlog_memory::ELEMENT_BYTES;
 use dlog_node::api::groups::finding::catalogue_for;
+use dlog_node::api::queues::QueueApi;
 use dlog_node::auth::{Operation, Permission};
 use dlog_protocol::v1::{DescribeQueueRequest, QueuePartition};
 use dlog_replication::Catalogue;
@@ -136,7 +137,7 @@ async fn prepare(
     if queue.is_empty() {
         return Err((ResponseError::InvalidGroupId.code(), "the group has no name".to_owned()));
     }
-    broker.queues.check_usable(queue).await.map_err(refusal)?;
+    QueueApi::check_name(queue).map_err(refusal)?;
     catalogue_for(broker.context(), &broker.metadata, queue, |_| false).await.map_err(refusal)
 }
 

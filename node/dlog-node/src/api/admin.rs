@@ -47,7 +47,6 @@ use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
-use dlog_replication::level::LEVEL_OF_RANDOM_PRODUCERS;
 use dlog_replication::settings::SettingError;
 use dlog_replication::{
     Catalogue, Command, CommandBody, CommandId, CommandOutcome, Rejection, RejectionCode,
@@ -94,11 +93,7 @@ fn apply_to_copy(catalogue: &Catalogue, body: CommandBody) -> (CommandOutcome, C
 
 /// The error for a setting that is refused.
 fn refuse_setting(error: SettingError) -> ErrorDetail {
-    let code = match error {
-        SettingError::Level { .. } => ErrorCode::Unsupported,
-        _ => ErrorCode::InvalidArgument,
-    };
-    ErrorDetail::rejected(code, Stage::Service, error.to_string())
+    ErrorDetail::rejected(ErrorCode::InvalidArgument, Stage::Service, error.to_string())
         .with_reason(ErrorReason::InvalidSetting)
 }
 
@@ -110,9 +105,6 @@ pub async fn allocate_producer_ids(
     context: &NodeContext,
     count: u32,
 ) -> Result<(ProducerId, u32), ErrorDetail> {
-    if context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS {
-        context.producer_ids.drop_counted().await;
-    }
     context.producer_ids.take(count, || take_block(context)).await
 }
 
@@ -166,7 +158,7 @@ pub(crate) async fn execute(
     context.check_reaches_metadata()?;
     let command = id.map_or_else(|| command(body.clone()), |id| Command::new(id, body.clone()));
     let what = audit::describe(&context.catalogue(), &body);
-    let command = Command { audit: audit::entry(context, caller, &what), ..command };
+    let command = Command { audit: Some(audit::entry(context, caller, &what)), ..command };
     let mut line = audit::Line::begin(caller, what);
     let outcome = context
         .group_zero

@@ -2,7 +2,7 @@
 //! to the shard, and [`Submitted::acked`] waits for the result. [`submit`] does the first two.
 
 use super::admission::{self, NotAdmitted, Origin};
-use super::{lookup, transactions};
+use super::lookup;
 use crate::auth::{Caller, Direction, Operation, Permission};
 use crate::base::errors::{invalid_argument, shutting_down};
 use crate::shard::inbox::{ReplyResult, ShardMessage};
@@ -241,7 +241,7 @@ pub fn check(
         .map_err(refused)?;
     check_producer(&catalogue, topic, &header).map_err(refused)?;
     if header.is_transactional() {
-        check_transaction(context, caller, submission).map_err(refused)?;
+        check_transaction(caller, submission).map_err(refused)?;
     }
     caller.charge(Direction::Produce, submission.batch.len());
     let append_time = append_time(context, topic);
@@ -306,18 +306,13 @@ fn check_producer(
 }
 
 /// Checks that a transactional batch names an id that the caller may use.
-fn check_transaction(
-    context: &NodeContext,
-    caller: &Caller,
-    submission: &Submission,
-) -> Result<(), ErrorDetail> {
+fn check_transaction(caller: &Caller, submission: &Submission) -> Result<(), ErrorDetail> {
     let Some(transaction) = &submission.transaction else {
         let text = "the batch is part of a transaction, and the request names no transactional id";
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Admission, text));
     };
     let may = caller.may(Permission::transactional_id(Operation::Write, &transaction.id));
-    may.map_err(|error| ErrorDetail { stage: Stage::Apply, ..error })?;
-    if transactions::is_enabled(context) { Ok(()) } else { Err(transactions::not_enabled()) }
+    may.map_err(|error| ErrorDetail { stage: Stage::Apply, ..error })
 }
 
 /// Passes a checked batch to its shard. `in_flight` is released when the answer is known. If it is

@@ -15,7 +15,6 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Acks, BatchLimits, Offset, PartitionIndex, batch};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{CopyRequest, CopyResponse};
-use dlog_replication::level::LEVEL_OF_COPIES;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -96,11 +95,6 @@ fn find(
     let catalogue = context.catalogue();
     lookup::check_permission(caller, Operation::Write, &catalogue, topic)?;
     let topic = lookup::topic_for(caller, Operation::AlterConfigs, &catalogue, topic)?;
-    if catalogue.level() < LEVEL_OF_COPIES {
-        let text = "keeping offsets needs version 0.4 on all nodes; then run `dlog cluster \
-                    finish-upgrade`";
-        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
-    }
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
     check_leader(context, &catalogue, log)?;
     let text = match topic.settings.mirrors().unwrap_or_default() {

@@ -282,7 +282,7 @@ impl GroupApi {
     /// Commits offsets for a mirror.
     ///
     /// # Errors
-    /// `unsupported` below level 6, and those of [`GroupApi::commit`].
+    /// Those of [`GroupApi::commit`].
     pub async fn commit_copied(
         &self,
         caller: &Caller,
@@ -294,7 +294,6 @@ impl GroupApi {
             .map(|position| &position.topic)
             .chain(request.topic_ids.keys());
         self.check(caller, Operation::Read, &request.group, topics)?;
-        super::copy::notes::check_level(&self.context).await?;
         let what = self.allow_commit(caller, &request, true).await?;
         let commit = async {
             match self.coordinator(&request.group).await? {
@@ -310,14 +309,13 @@ impl GroupApi {
     /// Describes a group for a mirror, without the topics that the caller may not see.
     ///
     /// # Errors
-    /// `unsupported` below level 6, and those of [`GroupApi::describe`].
+    /// Those of [`GroupApi::describe`].
     pub async fn describe_copied(
         &self,
         caller: &Caller,
         request: v1::DescribeGroupRequest,
     ) -> Result<v1::DescribeCopiedResponse, ErrorDetail> {
         self.check(caller, Operation::Describe, &request.group, [])?;
-        super::copy::notes::check_level(&self.context).await?;
         if self.is_unused().await? {
             return Err(unknown_group(&request.group));
         }

@@ -38,7 +38,6 @@ use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_groups::{GroupError, Request as GroupRequest};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1::QueueMessage;
-use dlog_replication::level::{LEVEL_OF_LARGE_QUEUES, LEVEL_OF_QUEUES, LEVEL_OF_SCHEDULING};
 use lines::Lines;
 use prost::Message;
 use std::sync::Arc;
@@ -74,47 +73,22 @@ impl QueueApi {
         self.groups.context()
     }
 
-    /// Checks a queue's name, and that the cluster can have queues.
+    /// Checks a queue's name.
     ///
     /// # Errors
-    /// `invalid_argument`; `unsupported` until the upgrade is finished; those of group 0.
-    pub async fn check_usable(&self, queue: &str) -> Result<(), ErrorDetail> {
+    /// `invalid_argument`.
+    pub fn check_name(queue: &str) -> Result<(), ErrorDetail> {
         if !(1..=NAME_BYTES_MAX).contains(&queue.len()) {
             return Err(refusal(&GroupError::InvalidName));
-        }
-        if !self.groups.metadata().has_level(LEVEL_OF_QUEUES).await? {
-            let text =
-                "queues need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
-            return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
         }
         Ok(())
     }
 
-    /// As [`QueueApi::check_usable`], for a queue that must exist. Asking for one creates no
+    /// As [`QueueApi::check_name`], for a queue that must exist. Asking for one creates no
     /// coordinators.
     async fn check_may_exist(&self, queue: &str) -> Result<(), ErrorDetail> {
-        self.check_usable(queue).await?;
+        QueueApi::check_name(queue)?;
         if self.groups.is_unused().await? { Err(unknown_queue(queue)) } else { Ok(()) }
-    }
-
-    async fn check_schedules(&self, what: &str) -> Result<(), ErrorDetail> {
-        if self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await? {
-            return Ok(());
-        }
-        let text = format!(
-            "{what} needs version 0.8 on all nodes; then run `dlog cluster finish-upgrade`"
-        );
-        Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
-    }
-
-    async fn check_upgraded(&self, what: &str) -> Result<(), ErrorDetail> {
-        if self.groups.metadata().has_level(LEVEL_OF_LARGE_QUEUES).await? {
-            return Ok(());
-        }
-        let text = format!(
-            "{what} needs version 0.9 on all nodes; then run `dlog cluster finish-upgrade`"
-        );
-        Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
     }
 
     /// Sends a client's request to a coordinator on this node. One that changes a queue is checked

@@ -4,7 +4,6 @@ use crate::base::random::random;
 use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, ReplicaId};
-use dlog_replication::level::LEVEL_OF_FOLLOWER_FETCHING;
 use dlog_replication::{Catalogue, NodeState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +15,7 @@ const QUIET: Duration = Duration::from_millis(1500);
 /// itself.
 pub fn follower_for(context: &NodeContext, leader: &ReplicaHandle, rack: &str) -> Option<NodeId> {
     let catalogue = context.catalogue();
-    if context.config().rack == rack || catalogue.level() < LEVEL_OF_FOLLOWER_FETCHING {
+    if context.config().rack == rack {
         return None;
     }
     let mut near = Vec::from_iter(

@@ -5,7 +5,6 @@ pub mod service;
 pub(super) mod targets;
 
 use super::admin;
-use super::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation, Permission};
 use crate::state::context::NodeContext;
 use crate::state::groups::Groups;
@@ -13,39 +12,15 @@ use dlog_core::MonotonicTime;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_groups::transactions::{self, Answer, Described, Request, TransactionError};
 use dlog_groups::{GroupError, coordinator_of};
-use dlog_replication::level::{LEVEL_OF_RANDOM_PRODUCERS, LEVEL_OF_TRANSACTIONS};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
-
-/// Whether every node supports transactions, as far as this one knows.
-pub fn is_enabled(context: &NodeContext) -> bool {
-    context.catalogue.borrow().level() >= LEVEL_OF_TRANSACTIONS
-}
-
-/// As [`is_enabled`], but a node that is behind catches up before it refuses.
-///
-/// # Errors
-/// `unsupported` until the upgrade is finished; those of group 0.
-pub async fn check_enabled(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
-    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_TRANSACTIONS).await? {
-        Ok(())
-    } else {
-        Err(not_enabled())
-    }
-}
-
-pub(super) fn not_enabled() -> ErrorDetail {
-    let text =
-        "transactions need version 0.3.0 on every node; then run `dlog cluster finish-upgrade`";
-    ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
-}
 
 /// Sends a client's request to the coordinator of its id, if that is on this node. The caller
 /// checks the permissions on topics and groups, and that the topics exist.
 ///
 /// # Errors
-/// `permission_denied`, those of [`check_enabled`], and those of [`NodeContext::ask_group`]. The
+/// `permission_denied`, and those of [`NodeContext::ask_group`]. The
 /// inner result is the coordinator's answer.
 pub async fn ask(
     context: &Arc<NodeContext>,
@@ -62,7 +37,6 @@ pub async fn ask(
         }
         _ => caller.may(Permission::transactional_id(Operation::Write, id))?,
     }
-    check_enabled(context).await?;
     let coordinator = coordinator_of(id);
     let most = context.config.transaction_timeout_max;
     if matches!(&request, Request::Init { timeout, .. } if timeout.is_zero() || *timeout > most) {
@@ -71,9 +45,7 @@ pub async fn ask(
     let answer = ask_coordinator(context, coordinator, request.clone()).await?;
     let needs_id = match &answer {
         // Copied topics refuse producer ids from before level 6, so such an id is replaced.
-        Ok(Answer::Producer(given)) => {
-            given.id.is_counted() && context.catalogue().level() >= LEVEL_OF_RANDOM_PRODUCERS
-        }
+        Ok(Answer::Producer(given)) => given.id.is_counted(),
         other => matches!(other, Err(TransactionError::NeedsProducerId)),
     };
     match &mut request {

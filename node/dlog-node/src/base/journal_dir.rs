@@ -4,10 +4,8 @@ use crate::base::config::NodeConfig;
 use crate::base::errors::StartError;
 use anyhow::Context;
 use dlog_core::ShardId;
-use dlog_replication::level::LEVEL_OF_JOURNAL_DIR;
 use dlog_storage::disk::os_disk::OsFolder;
 use dlog_storage::journal_dir::{JournalDirs, Place};
-use dlog_storage::recovery::is_shard_empty;
 use dlog_storage::space::space_keeper::with_room;
 use dlog_storage::{DirectoryLock, Identity, OsDisk, StorageError};
 use std::os::unix::fs::DirBuilderExt;
@@ -66,25 +64,13 @@ pub(crate) fn prepare(config: &NodeConfig) -> anyhow::Result<Option<DirectoryLoc
         .transpose()?)
 }
 
-/// Brings the journals to where the settings want them. `level` is that of the stored catalogue.
+/// Brings the journals to where the settings want them.
 pub(crate) fn settle(
     config: &NodeConfig,
     identity: &Identity,
     disk: &OsDisk,
-    level: u32,
 ) -> anyhow::Result<()> {
     let wanted = place(&config.data_dir, config.journal_dir.as_deref())?;
-    let leaves =
-        wanted != Place::DataDir && dlog_storage::journal_dir::recorded(disk)? == Place::DataDir;
-    // A new directory knows no level yet, and has no older version to go back to.
-    if leaves && level < LEVEL_OF_JOURNAL_DIR && !is_shard_empty(disk, ShardId(0))? {
-        return Err(StartError::Settings(format!(
-            "--journal-dir needs feature level {LEVEL_OF_JOURNAL_DIR}, and this node knows of \
-             level {level}: start it without the setting, run `dlog cluster finish-upgrade`, and \
-             then restart it with the setting"
-        ))
-        .into());
-    }
     let settle = || with_dirs(&config.data_dir, identity, |dirs| dirs.settle(&wanted));
     Ok(with_room(disk, (0..identity.shards).map(ShardId), settle)?)
 }

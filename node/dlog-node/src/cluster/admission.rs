@@ -6,7 +6,6 @@ use crate::auth::Caller;
 use crate::cluster::{audit, bootstrap};
 use crate::peer::pool;
 use crate::state::context::NodeContext;
-use crate::state::group_zero::check_level;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
@@ -21,18 +20,18 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Admits a node. One that is a member already gets its id again.
 ///
 /// # Errors
-/// Retryable if the node is unreachable, an upgrade is in progress or the metadata group is
+/// Retryable if the node is unreachable or the metadata group is
 /// unavailable. Permanent if the catalogue rejects the node.
 pub async fn admit(
     context: &NodeContext,
     request: JoinRequest,
 ) -> Result<JoinResponse, ErrorDetail> {
     let catalogue = context.catalogue();
-    if request.level < catalogue.level() {
+    let level = catalogue.level().max(dlog_replication::LEVEL_BEFORE);
+    if request.level < level {
         let text = format!(
-            "the cluster is at feature level {}, but this node's version supports only level {}: \
+            "the cluster needs feature level {level}, but this node's version supports only level {}: \
              start it with the version that the others run",
-            catalogue.level(),
             request.level
         );
         return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Bootstrap, text));
@@ -42,10 +41,11 @@ pub async fn admit(
     let pending = name.clone();
     let admit =
         CommandBody::AdmitNode(AdmitNode { name, directory: directory_id.into(), peer_address });
-    // The new node retries until the upgrade is finished.
-    check_level(&catalogue, &admit).map_err(|error| unavailable(error.message))?;
-    let audit =
-        audit::entry(context, &Caller::node(&context.auth), &audit::describe(&catalogue, &admit));
+    let audit = Some(audit::entry(
+        context,
+        &Caller::node(&context.auth),
+        &audit::describe(&catalogue, &admit),
+    ));
     let outcome =
         context.group_zero.execute(&Command { audit, ..command(admit) }, COMMAND_TIMEOUT).await?;
     match outcome {

@@ -9,7 +9,6 @@ use crate::state::context::NodeContext;
 use dlog_consensus::Role;
 use dlog_core::{LogId, NodeId, Offset};
 use dlog_protocol::v1::{AgesResponse, LogAges, LogEnds, NodeTrouble};
-use dlog_replication::level::LEVEL_OF_AGES;
 use dlog_replication::quorum::majority;
 use dlog_storage::log::ages::opinion;
 use std::collections::BTreeMap;
@@ -113,8 +112,6 @@ async fn ask(context: &Arc<NodeContext>, reviews: bool) -> Vec<LogId> {
 }
 
 fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
-    // Nodes of the release before can't answer, so until then each replica trusts its own times.
-    let asks_others = context.catalogue().level() >= LEVEL_OF_AGES;
     let now = context.clock.now();
     let agreed = context.clock_agreement.wall_clock();
     let mut room = ENDS_PER_ROUND;
@@ -125,8 +122,7 @@ fn questions(context: &NodeContext, reviews: bool) -> Vec<Question> {
         {
             return None;
         }
-        let voters =
-            if asks_others { context.voters_of(&handle)? } else { vec![context.node_id()] };
+        let voters = context.voters_of(&handle)?;
         // The clean part's end first: a pass that ends in between must make no segment look like a
         // span.
         let clean_to = handle.reader()?.compaction().to();

@@ -11,7 +11,6 @@ use dlog_protocol::tls::Fingerprint;
 use dlog_replication::access::{ChangeAccess, PasswordName};
 use dlog_replication::catalogue::AuditEntry;
 use dlog_replication::command::NoteChange;
-use dlog_replication::level::{LEVEL_OF_ACCESS, LEVEL_OF_NOTED_CHANGES};
 use dlog_replication::{Catalogue, Command, CommandBody, NodeState, TopicSettings};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,16 +19,16 @@ use tokio::sync::oneshot;
 /// How long the answer to a change waits for its entry. It is enough for several elections.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The entry that a command carries; `None` while older nodes wouldn't keep it.
-pub fn entry(context: &NodeContext, caller: &Caller, what: &str) -> Option<AuditEntry> {
+/// The entry that a command carries.
+pub fn entry(context: &NodeContext, caller: &Caller, what: &str) -> AuditEntry {
     let (kept, rest) = what.split_at(what.floor_char_boundary(AUDIT_TEXT_BYTES_MAX));
-    (context.catalogue().level() >= LEVEL_OF_ACCESS).then(|| AuditEntry {
+    AuditEntry {
         user: caller.name().to_owned(),
         login: caller.login_id(),
         at_ms: wall_clock().0,
         node: context.config.name.clone(),
         what: format!("{kept}{}", if rest.is_empty() { "" } else { " …" }),
-    })
+    }
 }
 
 /// The line in the log for one change. It is written when this is dropped, so a caller can't avoid
@@ -94,7 +93,7 @@ pub async fn record<T>(
 
 async fn note(context: Arc<NodeContext>, mut line: Line, finished: oneshot::Receiver<bool>) {
     line.is_applied = finished.await.ok();
-    if line.is_applied == Some(false) || context.catalogue().level() < LEVEL_OF_NOTED_CHANGES {
+    if line.is_applied == Some(false) {
         return;
     }
     let what = if line.is_applied.is_some() {
@@ -102,7 +101,7 @@ async fn note(context: Arc<NodeContext>, mut line: Line, finished: oneshot::Rece
     } else {
         format!("{} (outcome unknown)", line.what)
     };
-    let audit = entry(&context, &line.caller, &what);
+    let audit = Some(entry(&context, &line.caller, &what));
     let noting = Command { audit, ..command(CommandBody::NoteChange(NoteChange {})) };
     drop(line);
     if let Err(error) = context.group_zero.execute(&noting, NOTE_TIMEOUT).await {

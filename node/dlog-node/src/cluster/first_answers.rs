@@ -3,40 +3,69 @@
 //!
 //! The node knows the present once its own registration has come back through the catalogue.
 //! Without a majority that never happens, so after some seconds it answers with what it has.
+//! But below the level of the release before, it answers only operators (`super::migration`).
 
 use crate::state::context::{FIRST_MOMENTS, NodeContext};
 use dlog_core::LogId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_replication::LEVEL_BEFORE;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 /// Nodes that are started together listen within this time of each other.
 const TOGETHER: Duration = Duration::from_secs(1);
 
+/// Whom a request serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    Clients,
+    /// It helps an operator to get a cluster through its migration.
+    Operators,
+}
+
 impl NodeContext {
     /// Whether [`NodeContext::until_informed`] would return at once, and without an error.
-    pub fn may_answer(&self) -> bool {
-        let patience = || if self.majority_has_ended() { TOGETHER } else { FIRST_MOMENTS };
-        *self.registered.borrow()
-            || (self.running_since.elapsed() >= patience() && !self.hears_of_leader())
+    pub fn may_answer(&self, audience: Audience) -> bool {
+        if *self.registered.borrow() {
+            return true;
+        }
+        let catalogue = self.catalogue();
+        if catalogue.level() < LEVEL_BEFORE {
+            if audience == Audience::Clients {
+                return false;
+            }
+            if catalogue.node(self.node_id()).is_some_and(|it| it.boot == self.identity.boot.number)
+            {
+                return true;
+            }
+        }
+        let patience = if self.majority_has_ended() { TOGETHER } else { FIRST_MOMENTS };
+        self.running_since.elapsed() >= patience && !self.hears_of_leader()
     }
 
-    /// Waits until the node may answer a client, for five seconds at most.
+    /// Waits until the node may answer, for five seconds at most.
     ///
     /// # Errors
-    /// `unavailable` if there is a majority, and this node hasn't caught up with it by then.
-    pub async fn until_informed(&self) -> Result<(), ErrorDetail> {
-        let deadline = Instant::now() + FIRST_MOMENTS;
-        let mut registered = self.registered.clone();
+    /// `unavailable` if there is a majority, and this node hasn't caught up with it by then; or if
+    /// the cluster waits for its migration.
+    pub async fn until_informed(&self, audience: Audience) -> Result<(), ErrorDetail> {
         let start = Instant::from_std(self.running_since);
-        for until in [start + TOGETHER, start + FIRST_MOMENTS, deadline] {
+        // A migration that hasn't happened by then waits for an operator.
+        let from = if self.catalogue().needs_migration() { start } else { Instant::now() };
+        let mut registered = self.registered.clone();
+        for until in [start + TOGETHER, start + FIRST_MOMENTS, from + FIRST_MOMENTS] {
             let _ = timeout_at(until, registered.wait_for(|registered| *registered)).await;
-            if self.may_answer() {
+            if self.may_answer(audience) {
                 return Ok(());
             }
         }
-        let text = "this node has just started, and is still catching up with the cluster; try \
-                    again, or use another";
+        let text = if self.catalogue().needs_migration() {
+            "this node serves no client until the cluster's data is migrated; `dlog cluster \
+             health` says what it waits for"
+        } else {
+            "this node has just started, and is still catching up with the cluster; try again, or \
+             use another"
+        };
         Err(ErrorDetail::rejected(ErrorCode::Unavailable, Stage::Service, text))
     }
 

@@ -1,16 +1,10 @@
 //! Transfers leaderships to fitter replicas, as the node's `Balancer` says.
 
-use super::health_issues::INDEX_FAILED;
-use super::report;
 use crate::shard::inbox::ShardMessage;
 use crate::shard::shard_of;
 use crate::state::context::NodeContext;
-use dlog_core::{LogId, NodeId};
-use dlog_protocol::v1::{NodeReportRequest, NodeReportResponse};
-use dlog_replication::Catalogue;
-use dlog_replication::connectivity::Check;
-use dlog_replication::leadership::{Conditions, Fitness, Leadership, Transfer};
-use std::collections::BTreeSet;
+use dlog_core::LogId;
+use dlog_replication::leadership::{Leadership, Transfer};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -35,53 +29,24 @@ pub async fn balance(context: Arc<NodeContext>) {
                 }
             }
         }
-        for transfer in look(&context).await {
+        for transfer in look(&context) {
             begin(&context, transfer);
         }
     }
 }
 
-async fn look(context: &Arc<NodeContext>) -> Vec<Transfer> {
+fn look(context: &Arc<NodeContext>) -> Vec<Transfer> {
     let catalogue = context.catalogue();
     let led = context.led();
     let is_partition = |it: &Leadership| it.log != LogId::GROUP_ZERO && !it.log.has_state();
     context.leaderships.leads_partitions.store(led.iter().any(is_partition), Ordering::Relaxed);
-    let mut conditions = context.conditions();
-    ask_old_nodes_for_index(context, &catalogue, &led, &mut conditions).await;
+    let conditions = context.conditions();
     let now = context.clock.now();
     let mut balancer = context.leaderships.balancer();
     for (node, address) in context.links.take_addresses() {
         balancer.note_address(node, address, now);
     }
     balancer.look(&catalogue, &conditions, &led, now)
-}
-
-/// Version 0.8 tells of a failed index only in its report. So it is asked whenever a table might
-/// move.
-async fn ask_old_nodes_for_index(
-    context: &Arc<NodeContext>,
-    catalogue: &Catalogue,
-    led: &[Leadership],
-    conditions: &mut Conditions,
-) {
-    let states = context.links.peer_states();
-    let old = states.iter().filter(|(_, state)| state.checks.is_none());
-    let old = BTreeSet::<NodeId>::from_iter(old.map(|(node, _)| *node));
-    let might_move = |leadership: &Leadership| {
-        Fitness::of(catalogue, conditions, leadership)
-            .is_some_and(|fitness| fitness.is_table() && fitness.transfer().is_some())
-    };
-    if old.is_empty() || !led.iter().any(might_move) {
-        return;
-    }
-    let request = NodeReportRequest { totals_only: true, ..NodeReportRequest::default() };
-    let reports = report::gather_of(context, old.iter().copied(), &request).await;
-    let has_index = |report: &NodeReportResponse| {
-        report.troubles.iter().all(|trouble| trouble.code != INDEX_FAILED)
-    };
-    for node in old.into_iter().filter(|node| !reports[node].as_ref().is_some_and(has_index)) {
-        conditions.nodes.entry(node).and_modify(|it| it.checks.index = Check::Failed);
-    }
 }
 
 fn begin(context: &NodeContext, Transfer { log, from, to, reason }: Transfer) {

@@ -6,7 +6,7 @@ use crate::state::context::NodeContext;
 use crate::state::lost_nodes::Found;
 use dlog_core::NodeId;
 use dlog_protocol::services;
-use dlog_protocol::v1::{EchoRequest, NodeHistory, NodeTrouble};
+use dlog_protocol::v1::{NodeHistory, NodeTrouble};
 use dlog_recovery::recoveries_before;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,20 +25,18 @@ pub async fn keep_probing(context: Arc<NodeContext>) {
             let lost = catalogue
                 .removed_nodes()
                 .filter(|it| !it.peer_address.is_empty() && is_free(&it.peer_address));
-            futures_util::future::join_all(
-                lost.map(|it| look_for(&context, it.node, &it.peer_address)),
-            )
-            .await;
+            futures_util::future::join_all(lost.map(|it| look_for(&context, &it.peer_address)))
+                .await;
         }
         tokio::time::sleep(PROBE_EVERY).await;
     }
 }
 
-async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
+async fn look_for(context: &NodeContext, address: &str) {
     // The node's own resolver would warn of a name that is gone, as that of a lost machine should
     // be.
     for address in tokio::net::lookup_host(address).await.into_iter().flatten() {
-        if timeout(PROBE_TIMEOUT, probe(context, node, address))
+        if timeout(PROBE_TIMEOUT, probe(context, address))
             .await
             .is_ok_and(|answer| answer.is_some())
         {
@@ -48,20 +46,11 @@ async fn look_for(context: &NodeContext, node: NodeId, address: &str) {
 }
 
 /// `None` if no node of this cluster answers.
-async fn probe(context: &NodeContext, node: NodeId, address: SocketAddr) -> Option<()> {
+async fn probe(context: &NodeContext, address: SocketAddr) -> Option<()> {
     let channel =
         pool::connect(&address.to_string(), context.auth.tls_to_peers().as_ref()).await.ok()?;
-    match services::recovery_peer_client(channel.clone()).probe(history(context)).await {
-        Ok(answer) => compare(context, answer.get_ref()),
-        Err(status) if status.code() == tonic::Code::Unimplemented => {
-            // Version 0.6 answers this only for its own cluster.
-            let echo =
-                EchoRequest { cluster_id: history(context).cluster_id, ..EchoRequest::default() };
-            services::peer_client(channel).echo(echo).await.ok()?;
-            note(context, node, Found::Running);
-        }
-        Err(_) => return None,
-    }
+    let answer = services::recovery_peer_client(channel).probe(history(context)).await.ok()?;
+    compare(context, answer.get_ref());
     Some(())
 }
 

@@ -5,7 +5,6 @@ use super::leads_here;
 use super::registration::command;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
-use crate::state::group_zero::check_level;
 use crate::state::view::ClusterView;
 use dlog_core::{NodeId, PartitionIndex, TopicId};
 use dlog_protocol::v1::NodeReportRequest;
@@ -86,8 +85,7 @@ pub async fn keep_placed(context: Arc<NodeContext>) {
             // A new replica needs a moment to count as in sync, so one look would be too few.
             busy_at = Some(Instant::now());
         }
-        // The placement doesn't change during an upgrade.
-        for step in steps.into_iter().filter(|step| check_level(&catalogue, step).is_ok()) {
+        for step in steps {
             take(&context, step).await;
         }
     }

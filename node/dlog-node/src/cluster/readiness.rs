@@ -72,6 +72,9 @@ impl Readiness {
         if context.is_stopping() {
             return Err("the node is shutting down".into());
         }
+        if context.catalogue().needs_migration() {
+            return Err(self.waits.lock().expect("no holder panics").0.clone());
+        }
         if !*context.registered.borrow() {
             return Err(
                 "the node isn't registered yet: is a majority of the metadata group's nodes up?"

@@ -1,21 +1,15 @@
 //! Registers this node's addresses in the catalogue at each start. A founding node first
 //! initializes the catalogue, unless another one has.
 
-use super::bootstrap::{self, BootstrapState};
-use super::upgrade;
+use super::{bootstrap, migration, upgrade};
 use crate::base::random::random;
 use crate::base::version;
 use crate::state::context::NodeContext;
-use dlog_core::LogId;
 use dlog_core::error::ErrorDetail;
 use dlog_replication::command::SetTopicDefaults;
-use dlog_replication::level::LEVEL_OF_ACCESS;
 use dlog_replication::{
-    Catalogue, Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode,
-    Rejection,
+    Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection,
 };
-use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,9 +17,6 @@ use tokio::sync::watch;
 /// The timeout of one attempt. The task retries without limit, so a node can wait hours for a
 /// majority.
 const TRY_FOR: Duration = Duration::from_secs(5);
-/// How often a moved node that hears from no leader offers its registration, and how long it waits
-/// for each answer.
-const OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A command with a fresh random id.
 pub fn command(body: CommandBody) -> Command {
@@ -34,8 +25,8 @@ pub fn command(body: CommandBody) -> Command {
     Command::new(CommandId(id), body)
 }
 
-/// Registers this node, trying until it succeeds, and notes in `registered` that it has. Addresses
-/// that older nodes of the cluster wouldn't know follow once its upgrade is finished.
+/// Registers this node, trying until it succeeds, and notes in `registered` that it has, once the
+/// cluster needs no migration.
 ///
 /// # Errors
 /// The catalogue's refusal: this node can't be part of the cluster as it is.
@@ -65,42 +56,13 @@ pub async fn register(
     {
         let level =
             upgrade::founding_level(context, founders.members().map(|member| member.node)).await;
-        // Founders with certificates have connected with TLS, so none runs an older version.
         let closed = context.config.certificates.is_some();
-        let level = if closed { level.max(LEVEL_OF_ACCESS) } else { level };
         let found = FoundCluster { level, closed, ..founders.found_command() };
         execute_until_applied(context, &command(CommandBody::FoundCluster(found))).await?;
     }
-    let whole = CommandBody::RegisterNode(register.clone());
-    if context.catalogue().level() < whole.level() {
-        let known_to_all = RegisterNode { further_client_addresses: Vec::new(), ..register };
-        enter(context, &command(CommandBody::RegisterNode(known_to_all))).await?;
-        registered.send_replace(true);
-        if context
-            .catalogue
-            .clone()
-            .wait_for(|catalogue| catalogue.level() >= whole.level())
-            .await
-            .is_err()
-        {
-            return Ok(());
-        }
-    }
-    enter(context, &command(whole)).await?;
-    let level = context
-        .config
-        .topic_defaults
-        .clone()
-        .map_or(0, |set| CommandBody::SetTopicDefaults(set).level());
-    let has_level = |catalogue: &Arc<Catalogue>| catalogue.level() >= level;
-    if !has_level(&context.catalogue()) {
-        tracing::warn!("--topic-defaults takes effect after `dlog cluster finish-upgrade`");
-        registered.send_replace(true);
-        if context.catalogue.clone().wait_for(has_level).await.is_err() {
-            return Ok(());
-        }
-    }
-    // Except during an upgrade, clients still wait, so their first topics get the defaults.
+    execute_until_applied(context, &command(CommandBody::RegisterNode(register))).await?;
+    migration::until_done(context).await;
+    // Clients still wait, so their first topics get the defaults.
     set_first_defaults(context).await;
     registered.send_replace(true);
     Ok(())
@@ -127,51 +89,6 @@ async fn set_first_defaults(context: &Arc<NodeContext>) {
              changes those"
         );
     }
-}
-
-/// Applies a registration.
-async fn enter(context: &Arc<NodeContext>, registration: &Command) -> Result<(), Rejection> {
-    tokio::select! {
-        applied = execute_until_applied(context, registration) => applied,
-        never = offer_while_moved(context, registration) => match never {},
-    }
-}
-
-/// A leader of version 0.2 looks for a node only at the catalogue's address, so a moved node never
-/// hears who leads. It therefore offers its registration to every node that has admitted it.
-async fn offer_while_moved(context: &NodeContext, registration: &Command) -> Infallible {
-    let own = context.node_id();
-    loop {
-        tokio::time::sleep(OFFER_INTERVAL).await;
-        let knows_leader = context
-            .replicas
-            .get(LogId::GROUP_ZERO)
-            .is_some_and(|zero| zero.progress().leader.is_some());
-        if knows_leader || !has_left_its_address(context).await {
-            continue;
-        }
-        for (node, _) in
-            context.peers.book().connections().into_iter().filter(|(node, _)| *node != own)
-        {
-            // Only the leader takes it. The outcome arrives here with the log.
-            let _ = context.peers.forward(node, registration.encode(), OFFER_INTERVAL).await;
-        }
-    }
-}
-
-/// Whether the catalogue has another address for this node, and the node isn't there any more. If
-/// it is, this process runs on a copy of its directory, which version 0.2 may have admitted.
-async fn has_left_its_address(context: &NodeContext) -> bool {
-    let registered =
-        context.catalogue().node(context.node_id()).map(|info| info.peer_address.clone());
-    let Some(old) =
-        registered.filter(|old| !old.is_empty() && *old != context.config.peer_advertise)
-    else {
-        return false;
-    };
-    let asker =
-        BootstrapState::new(&context.identity, &BTreeMap::new(), context.auth.tls_to_peers());
-    !bootstrap::ask(&asker, &old).await.is_ok_and(|answer| asker.is_own(&answer))
 }
 
 async fn execute_until_applied(

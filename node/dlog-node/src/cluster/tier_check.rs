@@ -10,7 +10,6 @@ pub use probe::{probe, remote};
 use crate::base::random::random_seed;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
-use dlog_core::error::ErrorCode;
 use dlog_protocol::v1::{ProbeStep, ProbeTierRequest, TierCheck};
 use dlog_tier::StoreError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,12 +139,8 @@ async fn ask(
     let answer = if node == context.node_id() {
         probe(context, &request).await
     } else {
-        context.peers.probe_tier(node, request, PEER_TIMEOUT).await.map_err(|error| match error
-            .code
-        {
-            ErrorCode::Unsupported => "runs a version without tiering: restart it with the new one",
-            _ => "does not answer: start it, or see `dlog cluster health`",
-        })?
+        let answer = context.peers.probe_tier(node, request, PEER_TIMEOUT).await;
+        answer.map_err(|_| "does not answer: start it, or see `dlog cluster health`")?
     };
     match answer.error {
         Some(error) => Err(error),

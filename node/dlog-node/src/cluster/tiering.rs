@@ -14,7 +14,6 @@ use dlog_core::tier::Entry;
 use dlog_core::{LogId, ReplicaId};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
-use dlog_replication::level::LEVEL_OF_FLOOR_TIME;
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::log::retention::RetentionLimits;
 use dlog_tier::{Failure, Keeper, Leader, OBJECT_BYTES_MAX, Origin, Round, Settings};
@@ -140,7 +139,6 @@ impl Keepers {
             },
             delete_delay: self.delete_delay,
             object_bytes_max: OBJECT_BYTES_MAX,
-            notes_floor_time: catalogue.level() >= LEVEL_OF_FLOOR_TIME,
         })
     }
 

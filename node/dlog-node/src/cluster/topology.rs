@@ -18,6 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub async fn keep_telling(context: Arc<NodeContext>) {
     let mut changes = context.catalogue.clone();
     let mut told = Arc::new(Topology::default());
+    let mut is_first = true;
     changes.mark_changed();
     loop {
         let has_changed = match tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await {
@@ -34,7 +35,7 @@ pub async fn keep_telling(context: Arc<NodeContext>) {
             .throttle
             .set_rate(catalogue.replication_settings().and_then(|it| it.throttled_rate));
         let topology = topology(&catalogue, context.node_id(), round_trips);
-        if topology != *told {
+        if std::mem::take(&mut is_first) || topology != *told {
             told = Arc::new(topology);
             for shard in &context.shards {
                 shard.inbox.send(ShardMessage::Topology(Arc::clone(&told)));
@@ -69,5 +70,6 @@ fn topology(catalogue: &Catalogue, own: NodeId, round_trips: BTreeMap<NodeId, u3
         round_trips,
         places: LeaderRacks::of_cluster(catalogue).places(),
         places_by_log: own_places.collect(),
+        abstains: catalogue.needs_migration(),
     }
 }

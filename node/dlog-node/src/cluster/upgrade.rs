@@ -5,9 +5,10 @@ use crate::base::version;
 use crate::cluster::report;
 use crate::peer::hello::HelloCheck;
 use crate::state::context::NodeContext;
+use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
-use dlog_core::{NodeId, text};
 use dlog_protocol::v1::NodeReportResponse;
+use dlog_replication::migration::{self, Levels};
 use dlog_replication::{Catalogue, LEVEL_BEFORE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,9 +19,6 @@ use std::time::{Duration, Instant};
 const FOUNDERS_ANSWER_WITHIN: Duration = Duration::from_secs(30);
 /// The interval between two attempts.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
-
-/// The feature level that each node supports; `None` if it didn't answer.
-pub type Levels = BTreeMap<NodeId, Option<u32>>;
 
 /// Enforces the cluster's feature level on this node and its peers, until the node stops.
 pub async fn keep_level(context: Arc<NodeContext>, hello: Arc<HelloCheck>) {
@@ -56,7 +54,7 @@ pub async fn founding_level(
             &report::gather_of(context, founders.iter().copied(), &report::of_node()).await,
         );
         if let Some(all) = levels.into_values().collect::<Option<Vec<u32>>>() {
-            return all.into_iter().min().unwrap_or(LEVEL_BEFORE);
+            return all.into_iter().min().unwrap_or_default().max(LEVEL_BEFORE);
         }
         let is_founded = context.catalogue().cluster().is_some();
         if is_founded || context.is_stopping() || asked.elapsed() > FOUNDERS_ANSWER_WITHIN {
@@ -74,42 +72,25 @@ fn levels_of(reports: &BTreeMap<NodeId, Option<NodeReportResponse>>) -> Levels {
 }
 
 /// The feature level after the upgrade is finished; the current one if there is nothing to finish.
+/// A migration is a step of its own, so that the release before can still come back after it.
 ///
 /// # Errors
 /// `unsafe_refused`: a node is older than others, or doesn't answer and may be.
 pub fn finished_level(catalogue: &Catalogue, levels: &Levels) -> Result<u32, ErrorDetail> {
     let newest = levels.values().flatten().copied().max().unwrap_or_default();
-    if newest <= catalogue.level() {
+    let level = if catalogue.needs_migration() { LEVEL_BEFORE } else { newest };
+    if level <= catalogue.level() {
         return Ok(catalogue.level());
     }
-    let refused = |text| Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
-    let behind =
-        catalogue.nodes().find_map(|info| match levels.get(&info.node).copied().flatten() {
-            Some(level) if level == newest => None,
-            said => Some((info, said)),
-        });
-    match behind {
-        None => Ok(newest),
-        Some((info, Some(_))) => refused(format!(
-            "node {} runs dlog {}, which is older than what others run, and would be refused: \
-             restart it with their version first",
-            info.name, info.version
-        )),
-        Some((info, None)) => refused(format!(
-            "node {0} doesn't answer, and may run the older version: start it with the new one \
-             first; if it is lost permanently, run `{1}`",
-            info.name,
-            text::command("dlog node remove", &[&info.name], "--force")
-        )),
-    }
+    migration::check_members(catalogue, levels, level).map(|()| level).map_err(|obstacle| {
+        ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, obstacle.to_string())
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::group_zero::check_level;
     use crate::testing::catalogue;
-    use dlog_replication::{AdmitNode, AllocateProducerIds, CommandBody};
 
     #[test]
     fn an_upgrade_is_finished_once_every_node_says_that_it_has_it() {
@@ -130,20 +111,5 @@ mod tests {
                 .expect_err("one is silent")
                 .contains("node n3 doesn't answer")
         );
-    }
-
-    #[test]
-    fn what_an_older_node_does_not_know_is_not_said() {
-        let old = Catalogue::new();
-        let admit = CommandBody::AdmitNode(AdmitNode::default());
-        assert_eq!(
-            check_level(&old, &admit).expect_err("older nodes").code,
-            ErrorCode::Unsupported
-        );
-        assert_eq!(
-            check_level(&old, &CommandBody::AllocateProducerIds(AllocateProducerIds { count: 1 })),
-            Ok(())
-        );
-        assert_eq!(check_level(&catalogue(), &admit), Ok(()));
     }
 }

@@ -22,7 +22,7 @@ use crate::shard::{ShardHandle, shard_of};
 use crate::state::groups::states::{States, StatesMachine};
 use crate::state::machine::{AppliedWatch, CatalogueMachine};
 use crate::tier::Tier;
-use dlog_consensus::{Membership, StateFound};
+use dlog_consensus::{Membership, StateFound, Topology};
 use dlog_core::{LogId, LogIndex, ReplicaId, ShardId, Term, limits};
 use dlog_metrics::Metrics;
 use dlog_replication::bootstrap::group_zero_replica;
@@ -151,7 +151,11 @@ pub fn start(
     let (machine, catalogue, applied) =
         CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
-    crate::base::journal_dir::settle(config, identity, disk, catalogue.borrow().level())?;
+    crate::base::journal_dir::settle(config, identity, disk)?;
+    // This must reach each shard before its first tick.
+    let abstains = catalogue.borrow().needs_migration();
+    let topology = Arc::new(Topology { abstains, ..Topology::default() });
+    inboxes.iter().for_each(|inbox| _ = inbox.send(ShardMessage::Topology(Arc::clone(&topology))));
     let replicas = open_replicas(config, identity, disk, (&catalogue, &applied), metrics)?;
     let (catalogue_sender, catalogue_queue) = mpsc::channel();
     let (coordinators_sender, coordinators_queue) = mpsc::channel();

@@ -12,7 +12,6 @@ use dlog_consensus::PeerMessage;
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term, TimestampMs};
 use dlog_protocol::v1;
 use dlog_replication::Catalogue;
-use dlog_replication::level::LEVEL_OF_AGES;
 use dlog_storage::Arrival;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -30,7 +29,7 @@ pub struct Arrivals {
 
 impl Arrivals {
     /// Adds the arrival times for a message to its `bundle`.
-    pub fn add(&self, message: &PeerMessage, bundle: &mut v1::StreamBundle) {
+    pub fn add(&self, message: &PeerMessage, bundle: &mut v1::PeerBundle) {
         let (Some(first), Some(last)) = (message.entries.first(), message.entries.last()) else {
             return;
         };
@@ -54,7 +53,6 @@ impl Arrivals {
             to: message.to.0,
             index: arrival.index.0,
             term: arrival.term.0,
-            at_ms: arrival.at.0,
             age_ms: Some(u64::try_from(wall.0.saturating_sub(arrival.at.0)).unwrap_or(0)),
         }));
     }
@@ -62,26 +60,17 @@ impl Arrivals {
     /// Whether there is nobody to confirm this replica's times.
     fn own_times_count(&self, log: LogId) -> bool {
         let catalogue = self.catalogue.borrow();
-        catalogue.level() < LEVEL_OF_AGES
-            || catalogue.partition_of_log(log).is_some_and(|it| it.intended.len() == 1)
+        catalogue.partition_of_log(log).is_some_and(|it| it.intended.len() == 1)
     }
 }
 
 /// The arrival times in a bundle, for replicas of node `own`.
-pub fn unpack(
-    own: NodeId,
-    bundle: &v1::StreamBundle,
-) -> impl Iterator<Item = (ReplicaId, Arrival)> {
-    let here = bundle
-        .arrivals
-        .iter()
-        .filter(move |arrival| ReplicaId(arrival.to).node() == own && arrival.at_ms >= 0);
+pub fn unpack(own: NodeId, bundle: &v1::PeerBundle) -> impl Iterator<Item = (ReplicaId, Arrival)> {
+    let here = bundle.arrivals.iter().filter(move |arrival| ReplicaId(arrival.to).node() == own);
     here.map(|arrival| {
         let index = LogIndex(arrival.index);
         let term = Term(arrival.term);
-        let at = arrival
-            .age_ms
-            .map_or(arrival.at_ms, |age| wall_clock().0.saturating_sub_unsigned(age).max(0));
+        let at = wall_clock().0.saturating_sub_unsigned(arrival.age_ms()).max(0);
         (ReplicaId(arrival.to), Arrival { index, term, at: TimestampMs(at) })
     })
 }

@@ -6,7 +6,7 @@ use crate::auth::{Auth, Transport};
 use dlog_core::error::ErrorCode;
 use dlog_protocol::peer_stream::{self, Halves};
 use dlog_protocol::tls::{self, TlsClient};
-use dlog_protocol::v1::{Hello, PeerBundle, StreamPriority, Welcome};
+use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
 use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -66,7 +66,7 @@ pub async fn dial(
     let first = PeerBundle { hello: Some(check.own(priority)), ..PeerBundle::default() };
     let sent = Instant::now();
     bundles.send(&first).await.map_err(|error| ended(&error))?;
-    let answer = timeout(HELLO_TIMEOUT, notices.next::<Welcome>()).await;
+    let answer = timeout(HELLO_TIMEOUT, notices.next::<PeerNotice>()).await;
     let round_trip = sent.elapsed();
     let first = answer
         .map_err(|_| format!("{address} did not answer the hello"))?

@@ -11,7 +11,7 @@ use dlog_core::{
     Boot, ClusterId, DirectoryId, EarlierBoots, GroupNumber, Identity, NodeId, ShardId, limits,
 };
 use dlog_protocol::v1;
-use dlog_replication::{PeerIdentity, PeerRefused, PeerTable};
+use dlog_replication::{LEVEL_BEFORE, PeerIdentity, PeerRefused, PeerTable};
 use dlog_shard::CommitterMessage;
 use dlog_storage::directory::boots;
 use dlog_storage::{OsDisk, StorageError};
@@ -78,7 +78,7 @@ impl HelloCheck {
         let saving = Mutex::default();
         let unsaved = AtomicBool::new(false);
         let refused = watch::Sender::new(None);
-        let level = AtomicU32::new(0);
+        let level = AtomicU32::new(LEVEL_BEFORE);
         HelloCheck {
             identity,
             peer_address,
@@ -108,17 +108,16 @@ impl HelloCheck {
             earlier_boots: self.identity.earlier.values().to_vec(),
             recovered: self.synced.recovered(),
             level: dlog_replication::LEVEL,
-            takes_heartbeats: true,
         }
     }
 
     /// The answer to a hello that was admitted.
-    pub fn welcome(&self, peer: Admitted, priority: v1::StreamPriority) -> v1::Welcome {
+    pub fn welcome(&self, peer: Admitted, priority: v1::StreamPriority) -> v1::PeerNotice {
         let reported = self.peers.lock().expect("no holder panics").reported(peer.node).into_iter();
         let reported = reported
             .map(|(shard, group)| v1::SyncedGroup { shard: shard.0.into(), group: group.0 })
             .collect();
-        v1::Welcome { hello: Some(self.own(priority)), reported, ..v1::Welcome::default() }
+        v1::PeerNotice { hello: Some(self.own(priority)), reported, ..v1::PeerNotice::default() }
     }
 
     /// Ends this node if it has less than it had reported. Only the node itself can judge that
@@ -165,8 +164,8 @@ impl HelloCheck {
         let level = self.level.load(Ordering::Relaxed);
         if hello.level < level {
             let text = format!(
-                "node {} runs dlog {}, which is too old: the cluster is at feature level {level}, \
-                 but that version supports only level {}",
+                "node {} runs dlog {}, which is too old: its peers need feature level {level}, but \
+                 that version supports only level {}",
                 hello.name, hello.version, hello.level
             );
             return Err(refuse(text, None));
@@ -279,7 +278,7 @@ impl HelloCheck {
     /// Refuses peers with a lower feature level from now on: their catalogue would differ from the
     /// others'.
     pub fn require(&self, level: u32) {
-        self.level.store(level, Ordering::Relaxed);
+        self.level.fetch_max(level, Ordering::Relaxed);
     }
 
     /// This process must end, for this reason.

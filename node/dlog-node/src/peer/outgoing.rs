@@ -22,7 +22,7 @@ use dlog_protocol::peer_stream::fields::Fields;
 use dlog_protocol::peer_stream::{
     BEAT_INTERVAL, MessageReader, MessageWriter, ReadHalf, WriteHalf,
 };
-use dlog_protocol::v1::{ConditionNotice, Hello, StreamBundle, StreamPriority};
+use dlog_protocol::v1::{Hello, PeerBundle, PeerNotice, StreamPriority};
 use dlog_replication::Catalogue;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -185,7 +185,7 @@ impl Outgoing {
             }
         };
         tokio::select! {
-            sent = self.send(queue, Packer::new(hello.level), &mut bundles) => sent?,
+            sent = self.send(queue, Packer::default(), &mut bundles) => sent?,
             why = when_woken(broken) => return Err(why.into()),
         }
         // The node was removed, or this one stops. What it has last told must not count for ever.
@@ -241,7 +241,7 @@ impl Outgoing {
                     // One of the streams is enough.
                     let reports_synced = self.priority == Priority::Consensus;
                     let synced = if reports_synced { self.hello.synced().take_risen(&mut reported) } else { Vec::new() };
-                    StreamBundle { synced, ..StreamBundle::default() }
+                    PeerBundle { synced, ..PeerBundle::default() }
                 }
             };
             bundles.send(&bundle).await.map_err(|error| ended(&error))?;
@@ -252,8 +252,8 @@ impl Outgoing {
     /// Receives the peer's notices until the stream ends, and returns why it ended.
     async fn receive_notices(&self, notices: &mut MessageReader<ReadHalf>) -> String {
         loop {
-            match notices.next::<ConditionNotice>().await {
-                Ok(Some(ConditionNotice { error: Some(error), .. })) => {
+            match notices.next::<PeerNotice>().await {
+                Ok(Some(PeerNotice { error: Some(error), .. })) => {
                     if let Some(times) = self.grouped_log.warns(&error.message) {
                         let node = self.names.of_node(self.node);
                         tracing::warn!(
@@ -264,8 +264,8 @@ impl Outgoing {
                         );
                     }
                 }
-                Ok(Some(ConditionNotice { addresses, state, condition, .. })) => {
-                    if let Some(state) = state {
+                Ok(Some(PeerNotice { addresses, state, condition, .. })) => {
+                    if let (Some(state), Some(condition)) = (state, condition) {
                         let state = super::state::from_messages(state, condition);
                         self.links.note_state(self.node, state);
                     }
@@ -288,8 +288,8 @@ fn bundle(
     arrivals: &Arrivals,
     packer: &mut Packer,
     fields: &mut Fields,
-) -> StreamBundle {
-    let mut bundle = StreamBundle::default();
+) -> PeerBundle {
+    let mut bundle = PeerBundle::default();
     let mut heartbeats = Vec::new();
     let mut bytes = 0;
     let mut next = Some(first);

@@ -278,7 +278,7 @@ impl PeerPool {
     /// Asks `node` for digests of a log.
     ///
     /// # Errors
-    /// As [`PeerPool::report`]; a node of an older version doesn't support the call.
+    /// As [`PeerPool::report`].
     pub async fn digests(
         &self,
         node: NodeId,
@@ -479,7 +479,7 @@ impl PeerPool {
     /// Asks a leader about the nodes that should take over from it.
     ///
     /// # Errors
-    /// If it doesn't answer in time; `unsupported` from version 0.8.
+    /// If it doesn't answer in time.
     pub async fn judge(
         &self,
         node: NodeId,

@@ -13,7 +13,8 @@ pub fn to_message(state: &PeerState) -> v1::PeerState {
     }
 }
 
-pub fn to_condition(state: &PeerState, checks: Checks) -> v1::NodeCondition {
+pub fn to_condition(state: &PeerState) -> v1::NodeCondition {
+    let checks = state.checks;
     let passed = |check| (check != Check::Unknown).then_some(check == Check::Passed);
     message!(NodeCondition {
         leaders: state.leaders.iter().map(|node| node.0).collect(),
@@ -23,24 +24,23 @@ pub fn to_condition(state: &PeerState, checks: Checks) -> v1::NodeCondition {
     })
 }
 
-/// Version 0.8 sends no `condition`.
-pub fn from_messages(message: v1::PeerState, condition: Option<v1::NodeCondition>) -> PeerState {
+pub fn from_messages(message: v1::PeerState, condition: v1::NodeCondition) -> PeerState {
     let check = |passed| match passed {
         Some(true) => Check::Passed,
         Some(false) => Check::Failed,
         None => Check::Unknown,
     };
-    let checks = condition.as_ref().map(|condition| Checks {
+    let checks = Checks {
         index: check(condition.has_index),
         store: check(condition.reaches_store),
         clock: check(condition.clock_agrees),
-    });
+    };
     PeerState {
         catalogue: LogIndex(message.catalogue_index),
         reaches: message.reaches.into_iter().map(NodeId).collect(),
         metadata_leader: message.metadata_leader.map(NodeId),
         is_behind: message.is_behind,
-        leaders: condition.into_iter().flat_map(|it| it.leaders).map(NodeId).collect(),
+        leaders: condition.leaders.into_iter().map(NodeId).collect(),
         checks,
     }
 }

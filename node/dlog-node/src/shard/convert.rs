@@ -106,9 +106,9 @@ fn write_entry(entry: WireEntry, fields: &mut Fields) {
 pub fn read_bundle(
     bundle: &Bytes,
     mut take: impl FnMut(Result<PeerMessage, (LogId, Unreadable)>),
-) -> Result<v1::StreamBundle, Malformed> {
+) -> Result<v1::PeerBundle, Malformed> {
     let mut rest = &bundle[..];
-    let mut others = v1::StreamBundle::default();
+    let mut others = v1::PeerBundle::default();
     while !rest.is_empty() {
         let before = rest;
         match take_field(&mut rest)? {

@@ -48,13 +48,13 @@ fn written(messages: &[PeerMessage]) -> Bytes {
     fields.slices(&[]).iter().flat_map(|slice| slice.iter().copied()).collect()
 }
 
-fn read_all(bundle: &Bytes) -> Result<(Vec<Read>, v1::StreamBundle), Malformed> {
+fn read_all(bundle: &Bytes) -> Result<(Vec<Read>, v1::PeerBundle), Malformed> {
     let mut messages = Vec::new();
     read_bundle(bundle, |message| messages.push(message)).map(|others| (messages, others))
 }
 
 fn read_one(message: v1::RaftMessage) -> Result<PeerMessage, Unreadable> {
-    let bundle = v1::StreamBundle { messages: vec![message], ..Default::default() };
+    let bundle = v1::PeerBundle { messages: vec![message], ..Default::default() };
     read_all(&bundle.encode_to_vec().into()).expect("a bundle").0.remove(0).map_err(|(_, why)| why)
 }
 
@@ -115,10 +115,10 @@ prop_compose! {
 proptest! {
     #[test]
     fn both_encodings_give_both_readers_the_same_messages(messages in vec(message(), 0..4), group in number()) {
-        let others = v1::StreamBundle { synced: vec![v1::SyncedGroup { shard: 1, group }], ..Default::default() };
-        let whole = v1::StreamBundle { messages: messages.iter().map(generated).collect(), ..others.clone() };
+        let others = v1::PeerBundle { synced: vec![v1::SyncedGroup { shard: 1, group }], ..Default::default() };
+        let whole = v1::PeerBundle { messages: messages.iter().map(generated).collect(), ..others.clone() };
         let own = [written(&messages), others.encode_to_vec().into()].concat();
-        prop_assert_eq!(v1::StreamBundle::decode(&own[..]), Ok(whole.clone()));
+        prop_assert_eq!(v1::PeerBundle::decode(&own[..]), Ok(whole.clone()));
         for bytes in [own, whole.encode_to_vec()] {
             let expected = (messages.iter().cloned().map(Ok).collect(), others.clone());
             prop_assert_eq!(read_all(&bytes.into()), Ok(expected));
@@ -130,7 +130,7 @@ proptest! {
         let mut bytes = written(&[message]).to_vec();
         let length = bytes.len();
         damage.into_iter().for_each(|(at, byte)| bytes[at % length] = byte);
-        if let (Ok(judged), Ok((read, _))) = (v1::StreamBundle::decode(&bytes[..]), read_all(&bytes.into())) {
+        if let (Ok(judged), Ok((read, _))) = (v1::PeerBundle::decode(&bytes[..]), read_all(&bytes.into())) {
             prop_assert_eq!(read.len(), judged.messages.len());
             for (read, judged) in read.into_iter().zip(judged.messages) {
                 prop_assert!(read.ok().is_none_or(|read| (read.log.0, read.index.0) == (judged.log, judged.index)));

@@ -7,7 +7,6 @@ mod history;
 use dlog_consensus::{MessageKind, PeerMessage};
 use dlog_core::{LogId, LogIndex, NodeId, ReplicaId, Term};
 use dlog_protocol::v1;
-use dlog_replication::level::LEVEL_OF_HEARTBEAT_RUNS;
 use history::History;
 
 /// A heartbeat or an answer: a [`PeerMessage`] whose other fields are empty.
@@ -53,32 +52,25 @@ impl From<Heartbeat> for PeerMessage {
 }
 
 /// Writes the heartbeats of one connection.
+#[derive(Default)]
 pub struct Packer {
-    /// Those of heartbeats and of answers. `None` if the peer knows no runs.
-    histories: Option<[History; 2]>,
+    /// Those of heartbeats and of answers.
+    histories: [History; 2],
 }
 
 impl Packer {
-    /// `level` is the one that the peer supports.
-    pub fn new(level: u32) -> Packer {
-        Packer { histories: (level >= LEVEL_OF_HEARTBEAT_RUNS).then(Default::default) }
-    }
-
     /// Puts all heartbeats of a bundle into it. That bundle must be the next to be sent.
-    pub fn pack(&mut self, all: Vec<Heartbeat>, bundle: &mut v1::StreamBundle) {
+    pub fn pack(&mut self, all: Vec<Heartbeat>, bundle: &mut v1::PeerBundle) {
         if all.is_empty() {
             return;
         }
-        let (mut responses, mut heartbeats): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|it| it.is_response);
-        if let Some([of_heartbeats, of_responses]) = &mut self.histories {
-            let unless_empty =
-                |runs: v1::HeartbeatRuns| Some(runs).filter(|runs| !runs.logs.is_empty());
-            let (runs, new) = of_heartbeats.shorten(heartbeats);
-            (bundle.repeated_heartbeats, heartbeats) = (unless_empty(runs), new);
-            let (runs, new) = of_responses.shorten(responses);
-            (bundle.repeated_responses, responses) = (unless_empty(runs), new);
-        }
+        let (responses, heartbeats) = all.into_iter().partition(|it| it.is_response);
+        let [of_heartbeats, of_responses] = &mut self.histories;
+        let unless_empty = |runs: v1::HeartbeatRuns| Some(runs).filter(|it| !it.logs.is_empty());
+        let (runs, heartbeats) = of_heartbeats.shorten(heartbeats);
+        bundle.repeated_heartbeats = unless_empty(runs);
+        let (runs, responses) = of_responses.shorten(responses);
+        bundle.repeated_responses = unless_empty(runs);
         (bundle.heartbeats, bundle.heartbeat_responses) =
             (columns(&heartbeats), columns(&responses));
     }
@@ -113,7 +105,7 @@ impl Unpacker {
     ///
     /// # Errors
     /// A text, if they are invalid. Later bundles of the connection can't be read then.
-    pub fn unpack(&mut self, bundle: &mut v1::StreamBundle) -> Result<Vec<Heartbeat>, String> {
+    pub fn unpack(&mut self, bundle: &mut v1::PeerBundle) -> Result<Vec<Heartbeat>, String> {
         let has_new = bundle.heartbeats.is_some() || bundle.heartbeat_responses.is_some();
         if !has_new && bundle.repeated_heartbeats.is_none() && bundle.repeated_responses.is_none() {
             return Ok(Vec::new());
@@ -180,16 +172,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 0..20), level in 8..10u32) {
-            let (mut packer, mut unpacker) = (Packer::new(level), Unpacker::new(PEER, OWN));
+        fn they_are_the_same_at_the_other_end(sent in prop::collection::vec(any_heartbeat(), 0..20)) {
+            let (mut packer, mut unpacker) = (Packer::default(), Unpacker::new(PEER, OWN));
             // Questions come before answers, each in their order.
             let mut expected = sent.clone();
             expected.sort_by_key(|heartbeat| heartbeat.is_response);
             for is_repeated in [false, true] {
-                let mut bundle = v1::StreamBundle::default();
+                let mut bundle = v1::PeerBundle::default();
                 packer.pack(sent.clone(), &mut bundle);
                 let has_runs = bundle.repeated_heartbeats.is_some() || bundle.repeated_responses.is_some();
-                prop_assert_eq!(has_runs, is_repeated && level == 9 && !sent.is_empty(), "version 0.7 gets no runs");
+                prop_assert_eq!(has_runs, is_repeated && !sent.is_empty());
                 prop_assert_eq!(&unpacker.unpack(&mut bundle).expect("a valid bundle"), &expected);
             }
             expected.retain(|heartbeat| Heartbeat::of(&PeerMessage::from(*heartbeat)) != Some(*heartbeat));
@@ -231,7 +223,7 @@ mod tests {
             terms: vec![1],
             commits: vec![1, 2],
         };
-        let mut bundle = v1::StreamBundle { heartbeats: Some(columns), ..Default::default() };
+        let mut bundle = v1::PeerBundle { heartbeats: Some(columns), ..Default::default() };
         assert!(Unpacker::new(PEER, OWN).unpack(&mut bundle).is_err());
     }
 }

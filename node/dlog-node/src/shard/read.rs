@@ -8,7 +8,6 @@
 
 mod answer;
 mod by_time;
-mod filling;
 mod filtering;
 mod first_records;
 mod jobs;

@@ -23,9 +23,10 @@ impl NodeContext {
             catalogue: self.catalogue().applied(),
             metadata_leader: leader.map(ReplicaId::node).filter(|leader| reaches.contains(leader)),
             reaches,
-            is_behind: self.links.is_behind(),
+            // So leaders of the release before transfer nothing to a node that would refuse it.
+            is_behind: self.links.is_behind() || self.catalogue().needs_migration(),
             leaders,
-            checks: Some(self.own_checks()),
+            checks: self.own_checks(),
         }
     }
 

@@ -34,17 +34,6 @@ struct Block {
 }
 
 impl ProducerIds {
-    /// Gives up the rest of a block from before level 6, whose ids other clusters have too.
-    pub async fn drop_counted(&self) {
-        let left = &mut self.left.lock().await.block;
-        if ProducerId(left.next).is_counted() {
-            left.count = 0;
-        }
-        self.reserve.send_if_modified(|reserve| {
-            reserve.take_if(|it| ProducerId(it.next).is_counted()).is_some()
-        });
-    }
-
     /// Waits until there is no block in reserve.
     pub async fn lacks_reserve(&self) {
         // The sender lives as long as `self`.

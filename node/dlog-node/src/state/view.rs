@@ -184,7 +184,7 @@ fn damaged_logs<'a>(
 }
 
 fn health_report(report: &NodeReportResponse, version: String) -> NodeReport {
-    let is_warning = |issue: &&NodeTrouble| issue.warning || issue.code == INSECURE;
+    let is_warning = |issue: &&NodeTrouble| issue.warning;
     let reason = |t: &NodeTrouble| Reason::new(&t.code, &t.subject, &t.detail, &t.next);
     NodeReport {
         alive: true,
@@ -295,10 +295,10 @@ mod tests {
 
     #[test]
     fn silence_and_troubles_reach_health() {
-        // A node of an older version doesn't say that it is a warning.
-        let troubles = [("disk_full", false), (INSECURE, false), ("disk_slow", true)].map(
-            |(code, warning)| NodeTrouble { code: code.into(), warning, ..NodeTrouble::default() },
-        );
+        let troubles =
+            [("disk_full", false), (INSECURE, true), ("disk_slow", true)].map(|(code, warning)| {
+                NodeTrouble { code: code.into(), warning, ..NodeTrouble::default() }
+            });
         let report =
             NodeReportResponse { troubles: troubles.into(), ..NodeReportResponse::default() };
         let nodes = BTreeMap::from([(NodeId(1), Some(report)), (NodeId(2), None)]);

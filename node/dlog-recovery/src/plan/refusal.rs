@@ -5,7 +5,7 @@ use crate::report::Report;
 use dlog_core::{LogId, LogIndex, NodeId};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::LoadError;
-use dlog_replication::level::LEVEL_OF_COPIES;
+use dlog_replication::level::past;
 
 const BACKUP: &str = "save the records with `dlog cluster backup DIR --data-dir DATA`, and restore \
                       them into a new cluster";
@@ -24,8 +24,8 @@ pub enum Refusal {
     OtherNodes,
     #[error("no survivor can read the cluster's metadata; {BACKUP}")]
     NoCatalogue,
-    #[error("the cluster's feature level is {0}, and a recovery needs {LEVEL_OF_COPIES} to {most}; \
-             {BACKUP}", most = dlog_replication::LEVEL)]
+    #[error("the cluster's feature level is {0}, and a recovery needs {least} to {most}; \
+             {BACKUP}", least = past::COPIES, most = dlog_replication::LEVEL)]
     Level(u32),
     #[error(
         "{0} was removed from the cluster, or had not joined it yet; leave it out of --survivors"
@@ -75,7 +75,7 @@ pub(super) fn check_reports(reports: &[&Report]) -> Result<(), Refusal> {
 
 pub(super) fn check_survivors(reports: &[&Report], catalogue: &Catalogue) -> Result<(), Refusal> {
     // Readers of older levels know no gaps.
-    if !(LEVEL_OF_COPIES..=dlog_replication::LEVEL).contains(&catalogue.level()) {
+    if !(past::COPIES..=dlog_replication::LEVEL).contains(&catalogue.level()) {
         return Err(Refusal::Level(catalogue.level()));
     }
     for report in reports {

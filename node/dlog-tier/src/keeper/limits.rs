@@ -28,8 +28,7 @@ impl<S: Store, D: Disk> Work<'_, S, D> {
             && floor > self.state.floor
         {
             assert!(floor <= self.state.end, "replicas drop only what was uploaded");
-            let time =
-                if self.settings.notes_floor_time { self.greatest_time_below(floor) } else { None };
+            let time = self.greatest_time_below(floor);
             (self.entry().floor, self.entry().floor_time) = (floor, time);
         }
         Ok(())

@@ -102,7 +102,6 @@ impl Bench {
             local: RetentionLimits { bytes: Some(2 * SEGMENT_BYTES), ..RetentionLimits::default() },
             delete_delay: DELAY,
             object_bytes_max: 1000,
-            notes_floor_time: true,
         };
         let (store, frames, now, open_from) = Default::default();
         let mut bench = Bench {

@@ -121,8 +121,7 @@ impl Dialect {
             (Interval(_), Duration(_)) => {
                 udf::rows(&name, vec![expr], to, |values| Ok(Some(span(interval(&values[0])?))))
             }
-            // Version 0.4 takes seconds, where PostgreSQL takes no number. These would be
-            // milliseconds.
+            // dlog takes seconds, where PostgreSQL takes no number. These would be milliseconds.
             (_, Timestamp(..)) if from.is_integer() => {
                 udf::ints(&name, expr, to, |seconds| match seconds.unsigned_abs() {
                     ..100_000_000_000 => Ok(seconds * times::SECOND),

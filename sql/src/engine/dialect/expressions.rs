@@ -232,7 +232,7 @@ fn rewrite_call(mut function: ast::Function) -> Result<Expr> {
             return Ok(call("unnest", [rename(function, "dlog_json_texts")]));
         }
         "age" => return Err(refuse("age", "subtract the times, as in now() - born")),
-        // Fields often have this name, and version 0.4 reads them without quotes.
+        // Fields often have this name, so it needs no quotes.
         "user" if function.args == FunctionArguments::None => {
             return Ok(Expr::Identifier(Ident::new(function.name.to_string())));
         }

@@ -27,7 +27,7 @@ const OF_ONE_TYPE: &str = "coalesce greatest least nullif";
 /// These take only floats.
 const ON_FLOATS: &str =
     "acos asin atan atan2 cbrt cos degrees exp power radians signum sin sqrt tan";
-/// These take a time as its text. Version 0.4 had text where a sample now finds times.
+/// These take a time as its text. A sample may find a time in a field that a query treats as text.
 const ON_TEXT: &str = "character_length left replace right split_part starts_with substr";
 
 fn is_among(name: &str, list: &str) -> bool {

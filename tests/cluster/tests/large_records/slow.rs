@@ -1,31 +1,15 @@
-//! Large records beside version 0.5, and under load.
+//! Large records in a topic of version 0.5, and under load.
 
 use super::{BYTES, LARGE, assert_reads, dlog, text};
 use dlog_cluster_tests::usage::Memory;
-use dlog_cluster_tests::{Cluster, NodeOptions, Turn, Verb, binary, skip, wait};
+use dlog_cluster_tests::{Cluster, Turn, wait};
 
 #[test]
 fn settings_of_version_0_5_wait_until_they_are_set_again() {
-    let old = match binary::older("0.5.0") {
-        Ok(old) => old,
-        Err(why) => return skip("large records in an upgrade", &why),
-    };
     let turn = Turn::take("large-upgrade");
-    let mut cluster = Cluster::form(vec![NodeOptions {
-        binary: old.clone(),
-        ..NodeOptions::new(turn.dir(), "n1")
-    }]);
+    let mut cluster = crate::old_directories::start_single(&turn, "settings-0.5");
     let (large, settings) = (text(3), format!("{LARGE} --config compression.type=lz4"));
-    dlog(&cluster, &format!("topic create t {settings}")).ok();
-    dlog(&cluster, "produce t").stdin("first\n").ok();
-    assert_eq!(cluster.nodes[0].terminate(), 0);
-    cluster.nodes[0].set_binary(&binary::dlog());
-    cluster.restart(0);
-    for step in [
-        &format!("topic alter t {settings}"),
-        "cluster finish-upgrade",
-        "topic alter t --config segment.ms=1d",
-    ] {
+    for step in ["cluster finish-upgrade", "topic alter t --config segment.ms=1d"] {
         dlog(&cluster, step).ok();
         dlog(&cluster, "produce t")
             .stdin(large.clone())
@@ -41,19 +25,6 @@ fn settings_of_version_0_5_wait_until_they_are_set_again() {
     cluster.nodes[0].kill();
     cluster.restart(0);
     assert_reads(&cluster, "t", &["first", &large, "last"]);
-
-    for line in ["consume t", "consume t --group g", "consume t --group g"] {
-        let ran =
-            Verb::of(&old, &cluster.servers(), line.split(' ')).args(["--timeout", "3s"]).run();
-        assert!(
-            ran.code != Some(0) && !ran.text().contains("last"),
-            "{line}: {:?} {}",
-            ran.code,
-            ran.stderr
-        );
-    }
-    let backup = Verb::of(&old, &cluster.servers(), ["cluster", "backup", "--timeout", "3s"]);
-    assert_ne!(backup.args([turn.dir().join("backup")]).run().code, Some(0));
     cluster.finish();
 }
 

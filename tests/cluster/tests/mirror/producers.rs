@@ -5,7 +5,7 @@ use crate::gaps::run;
 use crate::transactions::Writer;
 use crate::wire;
 use dlog_client::Error;
-use dlog_cluster_tests::{Cluster, NodeOptions, Turn, binary, skip};
+use dlog_cluster_tests::{Cluster, Turn};
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 
 /// An idempotent producer that keeps its id and its sequence, whichever cluster answers.
@@ -65,44 +65,27 @@ fn neither_a_promotion_nor_a_restore_mixes_up_producers() {
     [source, standby, restored].into_iter().for_each(Cluster::finish);
 }
 
+/// Both clusters have given the id 0. `early` was promoted, and has one record of that producer, one
+/// committed and one of a transaction that is left open. `late` is still a mirror.
 #[test]
 fn producers_and_transactions_of_version_0_4_run_on_after_the_upgrade() {
-    let old = match binary::older("0.4.0") {
-        Ok(old) => old,
-        Err(why) => return skip("producers of version 0.4", &why),
-    };
     let turn = Turn::take("mirror-upgrade");
-    let options = |name| NodeOptions {
-        binary: old.clone(),
-        ..NodeOptions::new(&turn.dir().join(name), "n1")
-    };
-    let [source, mut target] = ["source", "target"].map(|name| Cluster::form(vec![options(name)]));
-    run(&source, "topic create early late");
-    let mut foreign = Sender::new(&source, "old");
-    let mut own = Sender::new(&target, "own");
-    assert_eq!(foreign.id, own.id);
-    (0..3).for_each(|_| drop(foreign.send(&source, "late").expect("an ack")));
-    mirror(&source, &target, "run --once").expect_code(0);
-    mirror(&source, &target, "promote --topic early").expect_code(0);
-    own.send(&target, "early").expect("an ack");
+    let [source, target] =
+        ["source-0.4", "target-0.4"].map(|name| crate::old_directories::start_single(&turn, name));
+    let mut own = Sender { name: "own", id: ProducerId(0), sequence: 0 };
+    let mut foreign = Sender { name: "old", id: ProducerId(0), sequence: 3 };
+    // The first is a repeat.
+    (0..2).for_each(|_| drop(own.send(&target, "early").expect("an ack")));
     let mut writer = Writer::new(&target, "writer");
-    let mut open = writer.open("early", 0, &["before"]);
-
-    target.nodes[0].terminate();
-    target.nodes[0].set_binary(&binary::dlog());
-    target.restart(0);
-    assert!(Sender::new(&target, "").id.is_counted(), "the old version may come back");
-    run(&target, "cluster finish-upgrade");
-    own.send(&target, "early").expect("an ack");
-    open.send("early", 0, &["after"]);
-    open.commit();
+    writer.commit("early", 0, &["after"]);
     assert_eq!(
         run(&target, "consume early --read linearizable").text(),
-        "own0\nbefore\nown1\nafter\n"
+        "own0\ncommitted\nown1\nafter\n"
     );
+    assert!(!Sender::new(&target, "").id.is_counted());
 
     mirror(&source, &target, "promote --topic late").expect_code(0);
     assert_no_false_ack(&target, "late", &mut foreign);
-    Writer::new(&target, "writer").commit("late", 0, &["with a new producer id"]);
+    writer.commit("late", 0, &["with a new producer id"]);
     [source, target].into_iter().for_each(Cluster::finish);
 }

@@ -54,9 +54,6 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     );
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([&backup]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
-    for line in ["queue create jobs --topic flights", "queue take jobs"] {
-        cluster.dlog(line.split(' ')).run().expect_code(1).expect_says(&["finish-upgrade"]);
-    }
     finish_and_verify(cluster);
 }
 

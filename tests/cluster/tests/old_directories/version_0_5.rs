@@ -89,25 +89,3 @@ fn its_export_goes_on_decoding() {
     assert!(old_files() == before, "the columns and the old file stay as they are");
     cluster.finish();
 }
-
-#[test]
-fn topic_defaults_and_a_journal_folder_wait_for_the_finished_upgrade() {
-    let _ports = lock_ports();
-    let turn = Turn::take("released-level");
-    let mut cluster = start(&turn);
-    let set_defaults = ["cluster", "defaults", "--config", "retention.ms=7d"];
-    cluster.dlog(set_defaults).run().expect_code(1).expect_says(&["finish-upgrade"]);
-
-    let node = &mut cluster.nodes[0];
-    assert_eq!(node.terminate(), 0);
-    node.set_flags(&["--journal-dir", &turn.dir().join("journals").to_string_lossy()]);
-    node.start();
-    assert!(node.wait_end() == 2 && node.stderr().contains("finish-upgrade"), "{}", node.stderr());
-    node.set_flags(&[]);
-    cluster.restart(0);
-    cluster.wait_healthy();
-
-    cluster.dlog(["cluster", "finish-upgrade"]).ok();
-    cluster.dlog(set_defaults).ok();
-    cluster.finish();
-}

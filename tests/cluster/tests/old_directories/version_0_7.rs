@@ -67,18 +67,5 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([&backup]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
     assert!(Api::of(&cluster.nodes[0]).register("new-value", &avro("New", &[])) > 5);
-    assert_level_9_is_refused(&cluster);
     finish_and_verify(cluster);
-}
-
-/// Version 0.7 couldn't load a queue with these settings.
-fn assert_level_9_is_refused(cluster: &Cluster) {
-    run(cluster, "queue alter thumbnails --ordered=false --delay-max 0s");
-    for line in [
-        "queue alter thumbnails --ordered",
-        "queue alter thumbnails --delay-max 1h",
-        "queue create other --topic flights --ordered",
-    ] {
-        cluster.dlog(line.split(' ')).run().expect_says(&["needs version 0.8", "finish-upgrade"]);
-    }
 }

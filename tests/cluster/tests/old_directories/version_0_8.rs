@@ -83,10 +83,5 @@ fn its_directories_and_backup_hold_all_that_they_held() {
     cluster.dlog(["produce", "flights"]).stdin("one\ntwo\n").ok();
     let saved = cluster.dlog(["cluster", "backup", "-o", "json"]).args([&backup]).ok().json();
     assert_eq!(saved["new_records"], 2, "{saved}");
-    // Version 0.8 couldn't load a queue after these changes.
-    cluster.produce("reminders --delay 1h --timeout 60s", "later\n");
-    for line in ["queue retry remind --delayed --yes", "queue alter remind --paused"] {
-        cluster.dlog(line.split(' ')).run().expect_says(&["finish-upgrade"]);
-    }
     finish_and_verify(cluster);
 }

@@ -105,7 +105,7 @@ fn batches_have_no_records_below_the_log_start() {
     let (runtime, client) = connect(&cluster);
     let read = |offsets| runtime.block_on(client.admin().read_batches("t", 0, offsets, usize::MAX));
     for from in [6, 8] {
-        let batches = read(from..12).expect("they are there");
+        let batches = read(from..12).expect("they are there").batches;
         let records =
             batches.iter().flat_map(|batch| decode_records(batch).expect("a valid batch"));
         let offsets: Vec<u64> =

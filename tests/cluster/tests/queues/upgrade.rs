@@ -1,8 +1,9 @@
-//! The steps of the tests of upgrades for dead letters. Version 0.6 notes its retries in a second
-//! queue.
+//! Dead letters in upgrades. Version 0.6 has noted its retries in a second queue.
 
 use super::{ok, receipts};
-use dlog_cluster_tests::{Cluster, Ran, Verb, wait};
+use crate::old_directories::start_single;
+use crate::registry::{Api, avro};
+use dlog_cluster_tests::{Cluster, Ran, Turn, Verb, binary, wait};
 use std::path::Path;
 
 fn run(cluster: &Cluster, binary: &Path, line: &str) -> Ran {
@@ -49,29 +50,27 @@ pub fn retry_and_reject(cluster: &Cluster, binary: &Path) {
     assert!(dead.contains(&0) && dead.contains(&1), "{dead:?}");
 }
 
-/// With version 0.6. Afterwards the jobs 0 and 1 were sent back as 3 and 4, and job 2 waits.
-pub fn before(cluster: &Cluster, old: &Path, new: &Path) {
-    create(cluster, old, 3);
-    for binary in [old, new] {
-        reject(cluster, binary);
-        run(cluster, binary, "queue retry mail --dead").expect_says(&["retried 1"]);
-    }
-    reject(cluster, new);
-    assert_eq!([dead(cluster, old), dead(cluster, new)], [[2], [2]]);
-}
-
-pub fn after(cluster: &Cluster, old: &Path, new: &Path) {
-    reject(cluster, new);
-    assert_eq!([dead(cluster, old), dead(cluster, new)], [[2, 3], [3, 2]]);
-    let count = || run(cluster, new, "queue describe mail -o json").json()["dead_waiting"].take();
+/// That version has sent the jobs 0 and 1 back as 3 and 4, and job 2 waits. Version 0.9 has then run
+/// on the directory, without finishing the upgrade.
+#[test]
+fn letters_and_schemas_of_version_0_6_go_on() {
+    let turn = Turn::take("letters-0.6");
+    let cluster = start_single(&turn, "letters-0.6");
+    let new = &binary::dlog();
+    reject(&cluster, new);
+    assert_eq!(dead(&cluster, new), [3, 2]);
+    let count = || run(&cluster, new, "queue describe mail -o json").json()["dead_waiting"].take();
     wait::until("the older letter counts too", wait::LONG, || (count() == 2).then_some(()));
-    assert!(!ok(cluster, "queue list").text().contains("retried"));
-    // The old command sees each job once, and the queue learns what it has sent.
-    run(cluster, old, "queue retry mail --dead").expect_says(&["retried 2"]);
-    assert!(dead(cluster, new).is_empty() && count() == 0);
-    reject(cluster, new);
-    assert_eq!(run(cluster, new, "queue retry mail --dead -o json").json()["in_place"], 1);
-    assert_eq!(run(cluster, new, "queue describe mail -o json").json()["ready"], 3);
-    run(cluster, new, "queue delete mail --yes");
+    assert!(!ok(&cluster, "queue list").text().contains("retried"));
+    let report = run(&cluster, new, "queue retry mail --dead -o json").json();
+    assert!(report["in_place"] == 1 && report["from_letters"] == 1, "{report}");
+    assert!(dead(&cluster, new).is_empty() && count() == 0);
+    assert_eq!(run(&cluster, new, "queue describe mail -o json").json()["ready"], 3);
+    run(&cluster, new, "queue delete mail --yes");
     cluster.dlog("queue describe mail.retried".split(' ')).run().expect_code(1);
+
+    let mut registry = Api::of(&cluster.nodes[0]);
+    assert_eq!(registry.register("again", &avro("A", &[])), 1);
+    assert!(registry.register("B", &avro("B", &[])) > 100_000);
+    cluster.finish();
 }

@@ -248,31 +248,24 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
 fn a_topic_of_version_0_2_shrinks_once_the_upgrade_is_finished() {
     let _ports = old_directories::lock_ports();
     let turn = Turn::take("compaction-upgrade");
-    let (cluster, expected) = old_directories::start_version_0_2(turn.dir());
+    let (cluster, expected) = old_directories::launch_version_0_2(turn.dir());
     let sum = |of: fn(&Value) -> &Value| -> u64 {
         let described = cluster.describe("latest");
-        described["partitions"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .filter_map(|one| of(one).as_u64())
-            .sum()
+        let partitions = described["partitions"].as_array().expect("a list");
+        partitions.iter().filter_map(|one| of(one).as_u64()).sum()
     };
-    let (records, bytes) = (sum(|one| &one["high_watermark"]), sum(|one| &one["bytes"]));
-    let compact =
-        || cluster.dlog(["topic", "compact", "latest", "--wait", "--timeout", "90s"]).run();
     let finish = || cluster.dlog(["cluster", "finish-upgrade"]);
-
-    compact().expect_code(1).expect_says(&["dlog cluster finish-upgrade"]);
     assert_eq!(warning(&cluster, "topic_not_compacted").expect("a warning")["subject"], "latest");
     assert!(finish().args(["--dry-run"]).ok().text().ends_with("each key in: latest\n"));
-    assert_eq!(
-        cluster.dlog(["consume", "latest", "-f", "%o\\n"]).ok().text().lines().count() as u64,
-        records
-    );
+    let (records, bytes) = (sum(|one| &one["high_watermark"]), sum(|one| &one["bytes"]));
 
-    assert_eq!(finish().args(["-o", "json"]).ok().json()["compacted_topics"], json!(["latest"]));
-    compact().expect_code(0);
+    let finished = finish().args(["-o", "json"]).ok().json();
+    assert_eq!(
+        (&finished["compacted_topics"], &finished["level"]),
+        (&json!(["latest"]), &json!(10))
+    );
+    cluster.wait_healthy();
+    cluster.dlog(["topic", "compact", "latest", "--wait", "--timeout", "90s"]).ok();
     assert_eq!(warning(&cluster, "topic_not_compacted"), None);
     assert_eq!(finish().args(["-o", "json"]).ok().json()["compacted_topics"], json!([]));
     let keys = cluster.dlog(["consume", "latest", "-f", "%p %k\\n"]).ok();

@@ -1,9 +1,9 @@
-//! Filters with a node of version 0.2, with tiered records, and under a quota.
+//! Filters with tiered records, and under a quota.
 
 use crate::filters::{LATE, committed, late};
 use crate::security::Secured;
 use crate::tier::{self, Folder};
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, binary, skip};
+use dlog_cluster_tests::{Cluster, Input, Turn};
 
 /// Reads the topic `flights`, which has the input in one partition.
 fn assert_filtered(cluster: &Cluster, input: &Input) {
@@ -17,23 +17,6 @@ fn assert_filtered(cluster: &Cluster, input: &Input) {
             .map(|record| record["value_bytes"].as_u64())
             .eq(late.iter().map(|line| Some(line.len() as u64)))
     );
-}
-
-#[test]
-fn the_client_filters_what_a_node_of_version_0_2_sends() {
-    let binary = match binary::older("0.2.0") {
-        Ok(old) => old,
-        Err(why) => return skip("filters with version 0.2", &why),
-    };
-    let turn = Turn::take("filters-released");
-    let (cluster, input) = (
-        Cluster::form(vec![NodeOptions { binary, ..NodeOptions::new(turn.dir(), "n1") }]),
-        Input::sample().first(3000),
-    );
-    cluster.create_topic("flights", 1, &[]);
-    tier::produce(&cluster, "flights", &input);
-    assert_filtered(&cluster, &input);
-    cluster.finish();
 }
 
 #[test]

@@ -1,13 +1,10 @@
 //! Leaderships under faults that need hosts of their own.
 
 use super::cut_links::{cut, start};
-use crate::clocks;
-use crate::leaders::{own_way_to, terms, wait_for};
-use crate::tier::{self, Folder};
+use crate::leaders::wait_for;
 use dlog_cluster_tests::cluster::{Moved, partitions};
-use dlog_cluster_tests::{Cluster, Hosts, Turn, binary, hosts, skip, wait};
+use dlog_cluster_tests::{Cluster, Hosts, Turn, hosts, wait};
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
 
 const COORDINATORS: &str = "__coordinator";
 
@@ -73,53 +70,5 @@ fn a_node_with_a_new_address_gets_none_back_at_first() {
     cluster.restart_moved(&[0], Moved::AllPorts);
     wait_for(&cluster, "t", "n1", "new_address");
     wait_for(&cluster, "t", "n1", "leads");
-    cluster.finish();
-}
-
-/// The new node is the one between, and has the faults that version 0.8 doesn't know.
-#[test]
-fn beside_version_0_8_leaderships_come_to_rest() {
-    /// Two rounds of a transfer for the balance and its undoing.
-    const REST: Duration = Duration::from_secs(12);
-    let (Ok(released), Some(library)) = (binary::older("0.8.0"), clocks::library()) else {
-        return skip("leaders beside version 0.8", "it needs that binary, and libfaketime");
-    };
-    if !hosts::enter("slow::leaders::beside_version_0_8_leaderships_come_to_rest") {
-        return;
-    }
-    let turn = Turn::take("leaders-mixed");
-    let hosts = Hosts::new(turn.dir(), 3);
-    let store = Folder::new(turn.dir());
-    let clock = turn.dir().join("clock");
-    clocks::set_clock(&clock, "+0");
-    let mut options = [0, 1, 2].map(|host| hosts.node_options(turn.dir(), host));
-    options.iter_mut().for_each(|options| options.binary.clone_from(&released));
-    let ways = options.each_mut().map(|options| own_way_to(&store, options));
-    options[1].env.extend(clocks::variables(&library, &clock));
-    let mut cluster = Cluster::form(options.into());
-    tier::create_topic(&cluster, "t", 3, &[]);
-    for node in [1, 2] {
-        assert_eq!(cluster.nodes[node].terminate(), 0);
-        cluster.nodes[node].set_binary(&binary::dlog());
-        cluster.restart(node);
-    }
-    clocks::set_clock(&clock, "+3600");
-    std::fs::remove_file(&ways[1]).expect("our own link");
-    cluster.wait_reason("clocks_differ");
-    cluster.wait_reason("tier_unusable");
-    let rest_at = |leaders: &[&str]| {
-        let mut last = (Vec::new(), Instant::now());
-        wait::until(&format!("{leaders:?} lead, and nothing moves"), wait::LONG, || {
-            let now = terms(&cluster, "t");
-            if now != last.0 || !cluster.leaders("t").keys().eq(leaders) {
-                last = (now, Instant::now());
-            }
-            (last.1.elapsed() >= REST).then_some(())
-        });
-    };
-    rest_at(&["n1", "n2", "n3"]);
-    cut(&hosts, 0, 2);
-    rest_at(&["n2"]);
-    hosts.heal();
     cluster.finish();
 }

@@ -1,35 +1,21 @@
-//! The commands of released versions read and back up a compacted topic, and one with transactions.
-//! Version 0.2 knows nothing of gaps.
+//! The commands of the last release read and back up a compacted topic, and one with transactions.
 
 use crate::gaps::{numbers, prepare, run, write};
 use crate::transactions::readers::{self, OPEN, STABLE, records};
 use dlog_cluster_tests::{Cluster, Turn, Verb, binary, skip};
-use std::path::{Path, PathBuf};
-
-fn read_and_back_up(binary: Result<PathBuf, String>) {
-    match binary {
-        Ok(old) => {
-            compacted_topic(&old);
-            committed_records(&old);
-        }
-        Err(why) => skip("released readers", &why),
-    }
-}
+use std::path::Path;
 
 #[test]
 fn the_last_release_reads_and_backs_up_gaps_and_transactions() {
-    read_and_back_up(binary::released());
-}
-
-#[test]
-fn older_releases_read_and_back_up_gaps_and_transactions() {
-    for version in ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"] {
-        read_and_back_up(binary::older(version));
-    }
+    let old = match binary::released() {
+        Ok(old) => old,
+        Err(why) => return skip("released readers", &why),
+    };
+    compacted_topic(&old);
+    committed_records(&old);
 }
 
 fn compacted_topic(old: &Path) {
-    /// The last gap needs two fillers.
     const END: u64 = 300_000;
     let turn = Turn::take("released-readers");
     let [source, target] =
@@ -48,7 +34,7 @@ fn compacted_topic(old: &Path) {
     }
     assert_eq!(read("--group g -n 3"), existing[..3]);
 
-    // A backup by version 0.2 has fillers. Both versions add to it in turn.
+    // Both versions add to the backup in turn.
     let dir = turn.dir().join("backup");
     let restore = |flags: &[&str]| {
         target.dlog(["cluster", "restore", "-o", "json"]).args([&dir]).args(flags).ok()
@@ -82,9 +68,7 @@ fn committed_records(old: &Path) {
     let open = writers[0].open_with("t", 0, records(OPEN));
     let released = |line: &str| Verb::of(old, &source.servers(), line.split(' '));
     let read = |flags: &str| numbers(&released(&format!("consume t {flags}")).ok());
-    // From version 0.3 on, a linearizable read waits for the open transaction.
-    let is_0_2 = released("--version").ok().text().contains(" 0.2.");
-    assert_eq!(read(if is_0_2 { "--read linearizable" } else { "--from earliest" }), STABLE);
+    assert_eq!(read("--from earliest"), STABLE);
     assert_eq!(read("--from -3"), STABLE[5..]);
     assert_eq!(read("--from 4 --follow -n 4"), STABLE[4..]);
     for (from, to) in [(3, 11), (4, 10), (6, 13), (16, 22)] {

@@ -2,10 +2,9 @@
 //! write fails and nothing is lost, until an operator finishes the upgrade; then the old version is
 //! refused.
 
-use crate::registry::{Api, avro, record};
+use crate::registry::record;
 use crate::tier::{self, Folder};
 use dlog_cluster_tests::cluster::partitions;
-use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::{
     Cluster, Input, NodeOptions, Producing, Turn, Verb, acks, binary, skip, wait,
 };
@@ -30,26 +29,6 @@ fn add_schema(cluster: &Cluster, binary: &Path, name: &str) -> u64 {
         ["schema", "add", name, "-", "-o", "json", "--timeout", "60s"],
     );
     add.stdin(record(name, &[])).ok().json()["id"].as_u64().expect("an id")
-}
-
-/// Returns the id that the new command gives after those of the old one.
-fn add_schemas_without_the_registry(cluster: &Cluster, old: &Path, new: &Path) -> u64 {
-    assert_eq!([add_schema(cluster, old, "A"), add_schema(cluster, old, "B")], [1, 2]);
-    let raised = add_schema(cluster, new, "C");
-    assert!(raised > 100_000, "{raised}");
-    let waiting = Http::to(&cluster.nodes[0]).ask("GET /subjects", "", "").json(503);
-    assert!(
-        waiting["message"].as_str().is_some_and(|text| text.contains("finish-upgrade")),
-        "{waiting}"
-    );
-    cluster.dlog(["schema", "delete", "A"]).run().expect_code(1).expect_says(&["finish-upgrade"]);
-    raised
-}
-
-fn use_the_registry(cluster: &Cluster, raised: u64) {
-    let mut registry = Api::of(&cluster.nodes[0]);
-    assert_eq!(registry.register("again", &avro("B", &[])), 2);
-    assert!(registry.register("E", &avro("E", &[])) > raised + 100_000);
 }
 
 /// A cluster with a store, whose nodes run these binaries.
@@ -290,35 +269,6 @@ fn the_old_version_can_come_back_until_the_upgrade_is_finished() {
     let rows = cluster.consume(TOPIC, None);
     input.assert_exact("what the cluster gives", &rows);
     acks::assert_kept(&produced.acks, &rows, |line| input.events[line - 1].line.clone());
-    cluster.finish();
-}
-
-#[test]
-fn schemas_and_dead_letters_of_version_0_6_go_on() {
-    let (new, old) = match binary::older("0.6.0") {
-        Ok(old) => (binary::dlog(), old),
-        Err(why) => return skip("upgrade from 0.6", &why),
-    };
-    let turn = Turn::take("upgrade-0.6");
-    let mut cluster = form(turn.dir(), [&old; 3]);
-    let replace = |cluster: &mut Cluster, binary: &Path| {
-        for node in 0..cluster.nodes.len() {
-            assert_eq!(cluster.nodes[node].terminate(), 0);
-            cluster.nodes[node].set_binary(binary);
-            cluster.restart(node);
-            cluster.wait_healthy();
-        }
-    };
-    replace(&mut cluster, &new);
-    let raised = add_schemas_without_the_registry(&cluster, &old, &new);
-    crate::queues::upgrade::before(&cluster, &old, &new);
-    replace(&mut cluster, &old);
-    assert_eq!(add_schema(&cluster, &old, "D"), raised + 1);
-    replace(&mut cluster, &new);
-
-    cluster.dlog(["cluster", "finish-upgrade"]).ok();
-    use_the_registry(&cluster, raised);
-    crate::queues::upgrade::after(&cluster, &old, &new);
     cluster.finish();
 }
 

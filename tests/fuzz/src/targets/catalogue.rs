@@ -253,9 +253,9 @@ fn check_settings(input: &[u8]) -> bool {
     let Ok(settings) = TopicSettings::parse(text.lines()) else { return false };
     assert_eq!(settings.validate(), Ok(()));
     // As they are shown, they can be given again.
-    let listed = settings.listed(dlog_replication::LEVEL);
+    let listed = settings.listed();
     let again = TopicSettings::parse(listed.iter().map(|(key, value)| format!("{key}={value}")));
-    assert_eq!(again.expect("what is shown can be given").listed(dlog_replication::LEVEL), listed);
+    assert_eq!(again.expect("what is shown can be given").listed(), listed);
     assert!(settings.segment_bytes() <= Offset::MAX.0);
     true
 }

@@ -63,7 +63,7 @@ impl Environment for View {
         true
     }
 
-    fn topics_of_mixed_groups(&self) -> Option<std::sync::Arc<dyn dlog_groups::Topics>> {
+    fn topics(&self) -> Option<std::sync::Arc<dyn dlog_groups::Topics>> {
         Some(std::sync::Arc::new(crate::clients::members::OneTopic))
     }
 }

@@ -209,7 +209,6 @@ impl World {
             local,
             delete_delay,
             object_bytes_max,
-            notes_floor_time: true,
         };
         let aborts = self.nodes[node]
             .process

@@ -86,7 +86,7 @@ impl World {
             metadata_leader: leader.map(|it| it.node()).filter(|it| reaches.contains(it)),
             is_behind: process.is_behind,
             leaders: leaders & &reaches,
-            checks: Some(Checks { clock, ..Checks::default() }),
+            checks: Checks { clock, ..Checks::default() },
             reaches,
         })
     }

@@ -59,6 +59,7 @@ impl World {
         let racks = &self.options.racks;
         let far = (0..racks.len()).filter(|peer| racks[*peer] != racks[node]);
         let topology = Topology {
+            abstains: false,
             round_trips: far.map(|peer| (id_of(peer), RACKS_APART)).collect(),
             places: LeaderRacks::of_cluster(&catalogue).places(),
             ..Topology::default()

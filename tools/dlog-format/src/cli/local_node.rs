@@ -58,7 +58,7 @@ impl LocalNode {
     fn of(listen: &str, advertise: &str) -> Option<LocalNode> {
         let listeners =
             listen.split(',').filter_map(Address::split).filter(|address| address.port > 0);
-        // Version 0.5 always asked the default port, so a listener there stays the first choice.
+        // A listener on the default port is the first choice.
         let address = listeners.min_by_key(|address| address.port != 7411)?.on_own_machine();
         let advertised =
             advertise.split(',').filter_map(Address::split).map(|address| address.to_string());

@@ -22,7 +22,10 @@ pub async fn explain<T>(admin: &Admin, name: &str, result: Result<T, Error>) -> 
 
 /// The topic whose name is most like this one.
 pub async fn topic(admin: &Admin, name: &str) -> Option<String> {
-    let topics = tokio::time::timeout(CHECK_TIMEOUT, admin.list_topics()).await.ok()?.ok()?;
-    let names = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
+    let topics = tokio::time::timeout(CHECK_TIMEOUT, admin.list_topics(Default::default()))
+        .await
+        .ok()?
+        .ok()?;
+    let names = Vec::from_iter(topics.topics.into_iter().map(|topic| topic.name));
     closest(name, &names).map(str::to_owned)
 }

@@ -153,9 +153,14 @@ pub async fn describe_one(client: &Client, name: &str) -> anyhow::Result<Describ
         ErrorDetail::rejected(ErrorCode::UnknownNode, Stage::Client, text)
     });
     let status = status.with_context(cannot)?;
-    let topics = client.admin().list_partitions(None).await.with_context(cannot)?;
+    let topics =
+        client.admin().list_partitions(None, Default::default()).await.with_context(cannot)?.topics;
     // Asking a node that is down would only wait for the timeout.
-    let stats = if status.alive { client.admin().node_stats(name).await.ok() } else { None };
+    let stats = if status.alive {
+        client.admin().node_stats(name, Default::default()).await.ok()
+    } else {
+        None
+    };
     Ok(Described { status, stats, replicas: replicas_on(name, &topics) })
 }
 

@@ -26,12 +26,12 @@ pub struct QueueJson<'a> {
     settings: SettingsJson<'a>,
     #[serde(flatten)]
     jobs: CountsJson,
-    /// The dead jobs that were neither retried nor discarded; null before feature level 8
+    /// The dead jobs that were neither retried nor discarded
     dead_waiting: Option<u64>,
     /// Whether that may be too low, since some letters have not been read yet
     #[schema(required = false)]
     dead_incomplete: bool,
-    /// How often a job has died; null before feature level 8
+    /// How often a job has died
     died: Option<u64>,
     /// For how long its oldest ready job has waited
     oldest_ready_ms: Option<u64>,

@@ -159,7 +159,7 @@ impl<'a> TopicJson<'a> {
         }
     }
 
-    /// The HTTP API's description. Nodes of version 0.2 don't name the defaults.
+    /// The HTTP API's description.
     pub fn with_defaults(topic: &'a TopicDescription) -> Self {
         let config_defaults = Some(topic.config_defaults.clone()).filter(|names| !names.is_empty());
         TopicJson { config_defaults, ..TopicJson::new(topic) }

@@ -61,7 +61,7 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
     // A promoted topic gets late offsets only from another `promote`.
     let wanted =
         pairs.iter().filter(|pair| !pair.is_promoted || options.purpose == Purpose::Promote);
-    let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit(facts.now_ms.is_some())));
+    let commits = Vec::from_iter(wanted.filter_map(|pair| pair.commit()));
     if (lacks_settings || !commits.is_empty()) && !copy.has_members {
         let queue = if lacks_settings {
             group.queue.as_ref().map(|queue| queue.settings.clone())
@@ -70,9 +70,7 @@ pub fn plan(facts: &Facts, group: &Group, options: &Options, plan: &mut Plan) {
         };
         plan.steps.push(Step::Commit { group: name.clone(), positions: commits, queue });
     }
-    let findings = pairs
-        .iter()
-        .filter_map(|pair| pair.finding(name, copy.has_members, facts.now_ms.is_some(), options));
+    let findings = pairs.iter().filter_map(|pair| pair.finding(name, copy.has_members, options));
     plan.verdict
         .findings
         .extend(findings.rev().max_by_key(|finding| finding.severity).map(|it| it.of_group(name)));
@@ -209,23 +207,16 @@ impl<'a> Pair<'a> {
         })
     }
 
-    fn commit(&self, keeps_notes: bool) -> Option<GroupPosition> {
+    fn commit(&self) -> Option<GroupPosition> {
         let offset = self.goal.min(self.limit?);
         let is_due = self.known.is_none_or(|known| match known.copied {
-            None if offset < known.offset => false,
-            None if keeps_notes => true,
-            _ => offset != known.offset || known.metadata != self.source.metadata,
+            None => offset >= known.offset,
+            Some(_) => offset != known.offset || known.metadata != self.source.metadata,
         });
         (self.follows() && is_due).then(|| GroupPosition { offset, ..self.source.clone() })
     }
 
-    fn finding(
-        &self,
-        group: &str,
-        has_members: bool,
-        keeps_notes: bool,
-        options: &Options,
-    ) -> Option<Finding> {
+    fn finding(&self, group: &str, has_members: bool, options: &Options) -> Option<Finding> {
         let GroupPosition { topic, partition, .. } = self.source;
         let here = self
             .known
@@ -258,9 +249,7 @@ impl<'a> Pair<'a> {
                 );
                 ("group_conflict", Severity::Obstacle, next)
             }
-            GroupState::Ahead
-                if keeps_notes && self.known.is_some_and(|known| known.copied.is_none()) =>
-            {
+            GroupState::Ahead if self.known.is_some_and(|known| known.copied.is_none()) => {
                 let next = "it began in dlog without a copied offset, and may have skipped the \
                             records in between; `dlog group seek` moves it back";
                 ("group_uncopied", Severity::Warning, next.to_owned())

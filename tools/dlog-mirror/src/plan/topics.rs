@@ -123,7 +123,7 @@ fn set_up(
             why: format!("dlog refuses its setting: {why}"),
             next: format!("give another value with --config {key}=VALUE"),
         })?;
-    warn_of_settings(topic, &changes, settings::hides_its_own(settings), plan);
+    warn_of_settings(topic, &changes, plan);
     let name = topic.name.clone();
     let partitions = source.partitions as u32;
     if state == State::Absent {
@@ -132,7 +132,7 @@ fn set_up(
             Finding::new("absent", Severity::Lag, detail, "let `dlog mirror run` copy it")
                 .of_topic(&name),
         );
-        let mut config = marked(facts, facts.source_of(topic), &changes, changes.config.clone());
+        let mut config = marked(facts.source_of(topic), &changes, changes.config.clone());
         if options.purpose == Purpose::Promote && !options.accepts_loss {
             return Ok(true);
         } else if topic.copy.is_none() {
@@ -154,16 +154,10 @@ fn set_up(
         plan.steps
             .extend(topic.has_same_history().then_some(Step::Grow { topic: name, partitions }));
     }
-    Ok(alter(facts, topic, options, &changes, plan))
+    Ok(alter(topic, options, &changes, plan))
 }
 
-fn alter(
-    facts: &Facts,
-    topic: &Topic,
-    options: &Options,
-    changes: &Changes,
-    plan: &mut Plan,
-) -> bool {
+fn alter(topic: &Topic, options: &Options, changes: &Changes, plan: &mut Plan) -> bool {
     let own = topic.own_settings();
     let keys = Vec::from_iter(changes.config.keys());
     let detail =
@@ -192,28 +186,26 @@ fn alter(
     let source = || topic.mirrors().map(str::to_owned);
     if !topic.has_same_history() {
         return true;
-    } else if !keys.is_empty() || (!is_recorded && facts.now_ms.is_some()) {
-        let config = marked(facts, source(), changes, changes.config.clone());
+    } else if !keys.is_empty() || !is_recorded {
+        let config = marked(source(), changes, changes.config.clone());
         plan.steps.push(Step::Alter { topic: topic.name.clone(), config });
     }
     if !changes.tiering.is_empty() {
-        let config = marked(facts, source(), &Changes::default(), changes.tiering.clone());
+        let config = marked(source(), &Changes::default(), changes.tiering.clone());
         plan.steps.push(Step::AlterTiering { topic: topic.name.clone(), config });
     }
     true
 }
 
 /// Adds the settings that make a change the mirror's, and no operator's.
-fn marked(facts: &Facts, source: Option<String>, changes: &Changes, mut config: Config) -> Config {
+fn marked(source: Option<String>, changes: &Changes, mut config: Config) -> Config {
     config.extend(source.map(|source| (SOURCE.to_owned(), source)));
-    if facts.now_ms.is_some() {
-        let own = Vec::from_iter(changes.own.iter().map(String::as_str)).join(",");
-        config.insert(OWN.to_owned(), if own.is_empty() { NONE_OWN.to_owned() } else { own });
-    }
+    let own = Vec::from_iter(changes.own.iter().map(String::as_str)).join(",");
+    config.insert(OWN.to_owned(), if own.is_empty() { NONE_OWN.to_owned() } else { own });
     config
 }
 
-fn warn_of_settings(topic: &Topic, changes: &Changes, source_hides_its_own: bool, plan: &mut Plan) {
+fn warn_of_settings(topic: &Topic, changes: &Changes, plan: &mut Plan) {
     let name = &topic.name;
     let mut warn = |code, detail, next: &str| {
         plan.find(Finding::new(code, Severity::Warning, detail, next).of_topic(name))
@@ -236,16 +228,5 @@ fn warn_of_settings(topic: &Topic, changes: &Changes, source_hides_its_own: bool
             detail,
             "give dlog an object store, or give --config remote.storage.enable=false",
         );
-    }
-    // Only these topics can be tables, or refuse records when they are full.
-    let settings = topic.source_settings();
-    if source_hides_its_own
-        && (settings.cleanup_policy().compacts() || settings.size_limit().is_some())
-    {
-        let detail = format!(
-            "the source is a dlog before 0.5, and doesn't say whether {name} has kv.partitioner or \
-             retention.discard"
-        );
-        warn("settings_unknown", detail, "upgrade the source, or set them with `dlog topic alter`");
     }
 }

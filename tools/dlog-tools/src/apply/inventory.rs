@@ -61,7 +61,8 @@ impl Inventory {
         }
         let defaults = defaults.unwrap_or_default();
 
-        let mut listed = admin.list_topics().await.context("can't list the topics")?;
+        let mut listed =
+            admin.list_topics(Default::default()).await.context("can't list the topics")?.topics;
         listed.retain(|topic| TopicName::new(&topic.name).is_ok_and(|name| !name.is_reserved()));
         let topics = stream::iter(listed).map(|topic| Topic::read(admin, topic, &defaults));
         let topics = topics.buffered(COMPARED_AT_ONCE).try_collect().await?;

@@ -262,8 +262,6 @@ impl Topic {
 pub async fn cluster_defaults(admin: &Admin) -> Result<Option<Config>, Error> {
     match admin.topic_defaults().await {
         Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(None),
-        // A version without defaults.
-        Err(error) if error.code() == ErrorCode::Unsupported => Ok(Some(Config::new())),
         defaults => Ok(Some(defaults?.config)),
     }
 }

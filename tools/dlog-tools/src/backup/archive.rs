@@ -86,7 +86,7 @@ pub struct TopicFile {
     pub id: u64,
     /// The replication factor.
     pub replicas: u32,
-    /// The settings that were set, and the defaults that version 0.2 needs for a restore.
+    /// The settings that were set. Backups up to version 0.9 also have some defaults.
     pub config: BTreeMap<String, String>,
     /// The names of the settings that weren't set; empty if version 0.2 made the backup.
     #[serde(default)]

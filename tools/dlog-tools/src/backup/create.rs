@@ -356,13 +356,8 @@ fn lacks_leader(error: &anyhow::Error) -> bool {
 
 /// Whether the cluster's lists of topics and groups are complete for this login.
 pub async fn sees_all(client: &Client) -> anyhow::Result<bool> {
-    match client.security().who_am_i().await {
-        // A version that had no users.
-        Err(error) if error.code() == ErrorCode::Unsupported => Ok(true),
-        own => Ok(own
-            .map(|own| !own.closed || !own.role.is_empty())
-            .context("can't check the login")?),
-    }
+    let own = client.security().who_am_i().await.context("can't check the login")?;
+    Ok(!own.closed || !own.role.is_empty())
 }
 
 fn topic_json(one: &TopicResult) -> Value {

@@ -352,16 +352,7 @@ impl Restore {
             is_restored: true,
             ..CopyNote::default()
         };
-        match self.client.admin().note_copies(vec![note]).await {
-            Err(error) if error.code() == ErrorCode::Unsupported => {
-                static WARNING: std::sync::Once = std::sync::Once::new();
-                WARNING.call_once(|| {
-                    out::note(format!("warning: {}", dlog_format::COUNTED_PRODUCERS))
-                });
-                Ok(())
-            }
-            noted => Ok(noted?),
-        }
+        Ok(self.client.admin().note_copies(vec![note]).await?)
     }
 
     /// Creates the topic, or gives it the partitions and settings that the restore needs.

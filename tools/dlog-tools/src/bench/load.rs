@@ -159,7 +159,11 @@ pub(super) async fn node_stats(admin: &Admin) -> NodeStats {
     for status in admin.nodes().await.unwrap_or_default() {
         let name = status.node.unwrap_or_default().name;
         // One that is down would only cost its timeout.
-        let answer = if status.alive { admin.node_stats(&name).await.ok() } else { None };
+        let answer = if status.alive {
+            admin.node_stats(&name, Default::default()).await.ok()
+        } else {
+            None
+        };
         stats.insert(name, answer);
     }
     stats

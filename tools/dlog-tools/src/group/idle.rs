@@ -62,7 +62,7 @@ async fn delete_idle(args: DeleteArgs, time: Duration) -> anyhow::Result<Exit> {
 }
 
 async fn idle(admin: &Admin, time: Duration) -> anyhow::Result<BTreeSet<String>> {
-    let groups = admin.list_groups().await.context("can't list the groups")?;
+    let groups = admin.list_groups(Default::default()).await.context("can't list the groups")?;
     let before_ms = units::now_ms().saturating_sub_unsigned(time.as_millis() as u64);
     let groups = dlog_jobs::without_bookkeeping(admin, groups).await.into_iter();
     let idle = groups.filter(|it| it.idle_since_ms.is_some_and(|since| since <= before_ms));

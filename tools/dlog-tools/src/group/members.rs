@@ -2,8 +2,8 @@
 
 use crate::each::each;
 use anyhow::{Context, ensure};
+use dlog_client::Admin;
 use dlog_client::v1::WaitingMember;
-use dlog_client::{Admin, ErrorCode};
 use dlog_core::text::escape;
 use dlog_format::cli::ClientArgs;
 use dlog_format::exit::Exit;
@@ -47,10 +47,7 @@ pub struct Waiting(Option<Vec<WaitingMember>>);
 impl Waiting {
     pub async fn of(admin: &Admin, group: &str) -> Waiting {
         let listed = admin.list_waiting_members(group).await;
-        // An older version doesn't know, and its operator can do nothing about that.
-        if let Err(error) = &listed
-            && error.code() != ErrorCode::Unsupported
-        {
+        if let Err(error) = &listed {
             let group = escape(group);
             out::note(format!("warning: it is unknown whether clients wait for {group}: {error}"));
         }

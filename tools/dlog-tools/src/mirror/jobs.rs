@@ -86,7 +86,7 @@ impl<'a> JobCopier<'a> {
             if is_last || before.and_then(letters) != letters(&queue) {
                 copy_letters(&self.target, &queue, &topics, is_last).await.with_context(cannot)?;
             }
-            // A source of version 0.8 tells only the starts.
+            // A partition that was added during the read has only its start.
             if queue.positions.iter().all(|at| at.jobs.is_some()) {
                 done.push(queue.group.clone());
             }

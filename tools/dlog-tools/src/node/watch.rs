@@ -26,8 +26,12 @@ pub async fn until_complete(
     let mut undone = None;
     let took = wait(args, async || {
         if change == NodeChange::Remove {
-            let topics =
-                client.admin().list_partitions(None).await.map_err(|error| error.to_string())?;
+            let topics = client
+                .admin()
+                .list_partitions(None, Default::default())
+                .await
+                .map_err(|error| error.to_string())?
+                .topics;
             return Ok(rebuilding(&topics, &partitions));
         }
         let nodes = client.admin().nodes().await.map_err(|error| error.to_string())?;

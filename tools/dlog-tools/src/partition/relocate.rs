@@ -76,9 +76,10 @@ pub async fn relocate(args: MoveArgs) -> anyhow::Result<Exit> {
         let took = wait(&args.client, async || {
             let topics = client
                 .admin()
-                .list_partitions(Some(topic))
+                .list_partitions(Some(topic), Default::default())
                 .await
-                .map_err(|error| error.to_string())?;
+                .map_err(|error| error.to_string())?
+                .topics;
             Ok(left(&topics, partition, &to))
         });
         let took = took.await.with_context(|| format!("waiting for {place}"))?;

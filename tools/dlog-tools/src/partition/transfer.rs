@@ -116,8 +116,12 @@ async fn wait(
 
 /// The name of the present leader, or why it isn't known.
 async fn leader(client: &Client, topic: &str, partition: u32) -> Result<String, String> {
-    let topics =
-        client.admin().list_partitions(Some(topic)).await.map_err(|error| error.to_string())?;
+    let topics = client
+        .admin()
+        .list_partitions(Some(topic), Default::default())
+        .await
+        .map_err(|error| error.to_string())?
+        .topics;
     let mut partitions = topics.into_iter().flat_map(|topic| topic.partitions);
     let found =
         partitions.find(|entry| entry.partition == partition).and_then(|entry| entry.leader);

@@ -64,8 +64,12 @@ pub async fn wait_for(
 ) -> anyhow::Result<()> {
     let only = if let [name] = names { Some(*name) } else { None };
     let took = wait(args, async || {
-        let mut topics =
-            client.admin().list_partitions(only).await.map_err(|error| error.to_string())?;
+        let mut topics = client
+            .admin()
+            .list_partitions(only, Default::default())
+            .await
+            .map_err(|error| error.to_string())?
+            .topics;
         topics.retain(|topic| names.contains(&topic.name.as_str()));
         Ok(left(
             &Vec::from_iter(topics.into_iter().flat_map(|topic| topic.partitions)),

@@ -115,7 +115,7 @@ impl Classic {
 
 impl World {
     fn know(&mut self, partitions: u32) {
-        self.coordinator.allow_mixed_groups(Arc::new(OneTopic(partitions)));
+        self.coordinator.set_topics(Arc::new(OneTopic(partitions)));
     }
 
     /// A classic group whose two members have three partitions each.
@@ -290,7 +290,7 @@ fn a_member_that_is_older_than_its_topic_commits_only_after_a_rebalance() {
             world.beat(&mut newcomer("c"));
         }
         world.fail_over();
-        world.coordinator.allow_mixed_groups(Arc::new(Successor));
+        world.coordinator.set_topics(Arc::new(Successor));
         if is_mixed {
             assert_eq!(commit(&mut world, &a, -1), Err(GroupError::NotOwner));
             continue;

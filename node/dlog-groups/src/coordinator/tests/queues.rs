@@ -67,18 +67,6 @@ impl World {
         world
     }
 
-    fn with_large_queue(settings: &[(&str, &str)]) -> World {
-        let mut world = World::with_queue(settings);
-        world.fail_over_at_level_10();
-        world
-    }
-
-    fn fail_over_at_level_10(&mut self) {
-        self.fail_over();
-        self.coordinator.allow_dead_jobs();
-        self.coordinator.allow_large_queues();
-    }
-
     /// Gives back locked jobs of holder 1 whose times have not come.
     fn withhold(&mut self, offsets: Range<u64>, delay_ms: u64) {
         let mut back = settle(1, offsets, Verdict::GiveBack);
@@ -449,7 +437,6 @@ fn a_long_lock_goes_on_at_each_new_coordinator_from_its_last_renewal() {
     let mut world = World::with_queue(&[(LOCK, "1200000"), (RETRY_DELAY, "0")]);
     let after_minutes = |world: &mut World, minutes: u64, request: Exchange| {
         world.fail_over();
-        world.coordinator.allow_lock_ends();
         world.pass(minutes * 60_000);
         locks(&world.exchange(request))
     };
@@ -462,18 +449,13 @@ fn a_long_lock_goes_on_at_each_new_coordinator_from_its_last_renewal() {
 
 /// The coordinator moves after each `life_s` seconds. Job 0's worker is dead, and job 1's renews at
 /// a third of its lock. Returns the seconds until job 0 is redelivered, up to three locks.
-fn redelivered_after_s(lock_s: u64, life_s: u64, stores_rests: bool) -> Option<u64> {
+fn redelivered_after_s(lock_s: u64, life_s: u64) -> Option<u64> {
     let mut world = World::with_queue(&[(LOCK, &format!("{lock_s}000")), (RETRY_DELAY, "0")]);
-    world.coordinator.allow_lock_ends();
     world.exchange(take(1, 2, 0..2));
     for second in 1..=3 * lock_s {
         world.pass(1_000);
         if second % life_s == 0 {
             world.fail_over();
-            world.coordinator.allow_lock_ends();
-            if stores_rests {
-                world.coordinator.allow_lock_rests();
-            }
         }
         if second % (lock_s / 3) == 0 {
             world.exchange(settle(1, 1..2, Verdict::Renew));
@@ -490,12 +472,11 @@ fn redelivered_after_s(lock_s: u64, life_s: u64, stores_rests: bool) -> Option<u
 #[test]
 fn a_dead_workers_lock_ends_although_its_coordinator_keeps_moving() {
     for (lock_s, life_s) in [(30, 2), (30, 3), (30, 7), (30, 20), (600, 15), (900, 5)] {
-        let after_s = redelivered_after_s(lock_s, life_s, true);
+        let after_s = redelivered_after_s(lock_s, life_s);
         assert!(
             after_s >= Some(lock_s),
             "{after_s:?} for a lock of {lock_s} s, lives of {life_s} s"
         );
-        assert_eq!(redelivered_after_s(lock_s, life_s, false), None, "below level 10");
     }
 }
 
@@ -506,7 +487,6 @@ fn a_renewal_outlasts_the_rest_that_was_stored_before_it_and_an_outage() {
     for _ in 0..3 {
         world.now.wall = moved(world.now, 3_600_000);
         world.fail_over();
-        world.coordinator.allow_lock_rests();
         world.pass(29_000);
         assert_eq!(locks(&world.exchange(take(2, 1, 0..1))), []);
         world.exchange(settle(1, 0..1, Verdict::Renew));

@@ -28,9 +28,7 @@ pub async fn alter(
     lookup::check_permission(caller, Operation::AlterConfigs, &context.catalogue(), &wanted)?;
     let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let info = lookup::topic(&catalogue, &wanted)?;
-    let Some(alter) = to_command(info, catalogue.level(), &request)? else {
-        return response(&catalogue, info.topic);
-    };
+    let alter = to_command(info, &request)?;
     super::partitioner::check_change(context, &catalogue, info, &request.config).await?;
     // A name also means a newer topic of that name, which this node may not know yet.
     let body = CommandBody::AlterTopic(AlterTopic {
@@ -42,25 +40,16 @@ pub async fn alter(
     response(&after, altered(batch::only(outcomes)?)?)
 }
 
-/// Returns `None` if the request names only settings that this level has no need to store.
-fn to_command(
-    info: &TopicInfo,
-    level: u32,
-    request: &AlterTopicRequest,
-) -> Result<Option<AlterTopic>, ErrorDetail> {
-    let changes =
-        info.settings.changes(&request.config, info.replicas, level).map_err(refuse_setting)?;
-    if changes.is_empty() && !request.config.is_empty() {
-        return Ok(None);
-    }
-    let SettingChanges { settings, defaults, inherited } = changes;
-    Ok(Some(AlterTopic {
+fn to_command(info: &TopicInfo, request: &AlterTopicRequest) -> Result<AlterTopic, ErrorDetail> {
+    let SettingChanges { settings, defaults, inherited } =
+        info.settings.changes(&request.config, info.replicas).map_err(refuse_setting)?;
+    Ok(AlterTopic {
         name: info.name.to_string(),
         settings: Some(settings),
         defaults,
         inherited,
         ..AlterTopic::default()
-    }))
+    })
 }
 
 fn altered(outcome: CommandOutcome) -> Result<TopicId, ErrorDetail> {
@@ -76,7 +65,7 @@ fn response(catalogue: &Catalogue, topic: TopicId) -> Result<AlterTopicResponse,
         ErrorDetail::rejected(ErrorCode::UnknownTopic, Stage::Service, text)
     };
     let settings = &catalogue.topic(topic).ok_or_else(gone)?.settings;
-    Ok(AlterTopicResponse { config: settings.listed(catalogue.level()) })
+    Ok(AlterTopicResponse { config: settings.listed() })
 }
 
 #[cfg(test)]
@@ -93,7 +82,7 @@ mod tests {
         let request = AlterTopicRequest { topic, config, ..AlterTopicRequest::default() };
         let mut catalogue = catalogue();
         let info = lookup::topic(&catalogue, &TopicRef::try_from(request.topic.clone())?)?;
-        let command = to_command(info, catalogue.level(), &request)?.expect("a change");
+        let command = to_command(info, &request)?;
         let outcome = batch::try_out(&mut catalogue, CommandBody::AlterTopic(command))?;
         response(&catalogue, altered(outcome)?)
     }
@@ -111,21 +100,6 @@ mod tests {
         assert_eq!(
             plan(By::Id(2), &[("retention.bytes", "-1")]).expect("possible").config["retention.bytes"],
             "unlimited"
-        );
-    }
-
-    #[test]
-    fn during_an_upgrade_nothing_new_is_stored() {
-        let info = catalogue().topic_by_name("a").expect("made").clone();
-        let at_level_3 = |key: &str, value: &str| {
-            let config = [(key.to_owned(), value.to_owned())].into();
-            to_command(&info, 3, &AlterTopicRequest { config, ..AlterTopicRequest::default() })
-        };
-        assert_eq!(at_level_3("min.insync.replicas", "2"), Ok(None));
-        assert_eq!(at_level_3("segment.ms", ""), Ok(None));
-        assert_eq!(
-            at_level_3("segment.ms", "5").expect_err("refused").code,
-            ErrorCode::Unsupported
         );
     }
 

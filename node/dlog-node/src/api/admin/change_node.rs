@@ -7,7 +7,6 @@ use crate::api::lookup;
 use crate::auth::Caller;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
-use crate::state::group_zero::check_level;
 use crate::state::view::ClusterView;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{ReplicaId, text};
@@ -61,7 +60,6 @@ pub async fn change(
         from: Some(node.state.number()),
         lost: change == NodeChange::Remove,
     });
-    check_level(&catalogue, &body)?;
     let (planned, after) = dry_run(&catalogue, body.clone());
     if let CommandOutcome::Rejected(why) = planned {
         return Err(rejection(&why));

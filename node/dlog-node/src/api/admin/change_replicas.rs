@@ -49,7 +49,7 @@ pub async fn change_replicas(
     }
     let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic(&catalogue, &wanted)?;
-    let body = to_command(topic, catalogue.level(), &request)?;
+    let body = to_command(topic, &request)?;
     super::partitioner::check_change(context, &catalogue, topic, &request.config).await?;
     let (outcomes, altered) =
         batch::run(context, caller, &catalogue, vec![Ok((None, body.clone()))], true).await;
@@ -67,12 +67,10 @@ pub async fn change_replicas(
 
 fn to_command(
     topic: &TopicInfo,
-    level: u32,
     request: &ChangeReplicasRequest,
 ) -> Result<CommandBody, ErrorDetail> {
     let replicas = request.replicas;
-    let changes =
-        topic.settings.changes(&request.config, replicas, level).map_err(refuse_setting)?;
+    let changes = topic.settings.changes(&request.config, replicas).map_err(refuse_setting)?;
     topic.settings.altered(&changes).map_err(refuse_setting)?.check_guarantees(replicas).map_err(
         |error| {
             let flags = format!("--replicas {replicas} --config {MIN_IN_SYNC}=");
@@ -132,7 +130,7 @@ fn plan(
     }
     Ok(ChangeReplicasResponse {
         before: before.replicas,
-        config: topic.settings.listed(altered.level()),
+        config: topic.settings.listed(),
         partitions,
     })
 }
@@ -246,7 +244,7 @@ mod tests {
             ChangeReplicasRequest { replicas, config, ..ChangeReplicasRequest::default() };
         let (topic, mut altered) =
             (catalogue.topic_by_name("t").expect("created"), catalogue.clone());
-        batch::try_out(&mut altered, to_command(topic, catalogue.level(), &request)?)?;
+        batch::try_out(&mut altered, to_command(topic, &request)?)?;
         Ok(plan(&altered, view, topic)?.partitions)
     }
 

@@ -6,19 +6,17 @@ use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
 use crate::cluster::{audit, report};
 use crate::state::context::NodeContext;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, text};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{CompactPartitionRequest, CompactPartitionResponse};
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::level::LEVEL_OF_COMPACTION;
 use tokio::time::Instant;
 
 /// Requests a pass over the partition that a request names, and doesn't wait for it.
 ///
 /// # Errors
-/// If the partition is unknown or isn't led here; `invalid_argument` if its policy doesn't compact;
-/// `unsupported` until the upgrade is finished.
+/// If the partition is unknown or isn't led here; `invalid_argument` if its policy doesn't compact.
 pub async fn compact_partition(
     context: &NodeContext,
     caller: &Caller,
@@ -27,7 +25,7 @@ pub async fn compact_partition(
     let wanted = TopicRef::try_from(request.topic)?;
     let catalogue = context.confirmed_catalogue(Instant::now()).await?;
     let topic = lookup::topic_for(caller, Operation::Delete, &catalogue, &wanted)?;
-    check(catalogue.level(), topic)?;
+    check(topic)?;
     let partition = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?;
     let (replica, _) = context.leading_replica(partition.log)?;
     let deadline = Instant::now() + COMMAND_TIMEOUT;
@@ -50,7 +48,7 @@ pub async fn compact_partition(
     })
 }
 
-fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
+fn check(topic: &TopicInfo) -> Result<(), ErrorDetail> {
     let policy = topic.settings.cleanup_policy();
     if !policy.compacts() {
         let alter = text::command(
@@ -63,11 +61,6 @@ fn check(level: u32, topic: &TopicInfo) -> Result<(), ErrorDetail> {
              record of each key, run `{alter}`",
             topic.name
         )));
-    }
-    if level < LEVEL_OF_COMPACTION {
-        let text = "older versions can't store a compacted log, and the upgrade isn't finished: \
-                    once every node has the new version, run `dlog cluster finish-upgrade`";
-        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     Ok(())
 }

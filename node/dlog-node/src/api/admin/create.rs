@@ -18,7 +18,6 @@ use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
 use dlog_replication::connectivity::Connectivity;
 use dlog_replication::leadership;
-use dlog_replication::level::{LEVEL_OF_INHERITANCE, LEVEL_OF_RANDOM_TOPICS};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, TopicSettings};
 use std::sync::Arc;
@@ -102,10 +101,8 @@ fn prepare(
 ) -> Prepared {
     caller.may(Permission::topic(Operation::Create, &request.name))?;
     let id = request_id(request.request_id.as_deref())?;
-    let parse = |replicas| {
-        TopicSettings::requested(&request.config, replicas, catalogue.level())
-            .map_err(refuse_setting)
-    };
+    let parse =
+        |replicas| TopicSettings::requested(&request.config, replicas).map_err(refuse_setting);
     // The catalogue adds the defaults itself. Two checks here need to know them beforehand.
     let name = request.name.clone();
     let replicas = request.replicas;
@@ -119,9 +116,7 @@ fn prepare(
         parse(if whole.replicas == 0 { catalogue.replicas_default() } else { whole.replicas })?;
     if whole.settings.is_some_and(|whole| whole.remote_storage()) && !settings.remote_storage() {
         settings.set(REMOTE_STORAGE, "true").map_err(refuse_setting)?;
-        if catalogue.level() >= LEVEL_OF_INHERITANCE
-            && !request.config.contains_key(inherited::KEYS)
-        {
+        if !request.config.contains_key(inherited::KEYS) {
             settings.set(inherited::KEYS, REMOTE_STORAGE).map_err(refuse_setting)?;
         }
     }
@@ -133,11 +128,7 @@ fn prepare(
         if_not_exists: request.if_not_exists,
         requested_at_ms: wall_clock().0,
         assignment,
-        id_seed: if catalogue.level() >= LEVEL_OF_RANDOM_TOPICS {
-            crate::base::random::random().u64(1..)
-        } else {
-            0
-        },
+        id_seed: crate::base::random::random().u64(1..),
         ..CreateTopic::default()
     };
     Ok((id, CommandBody::CreateTopic(create)))
@@ -150,8 +141,7 @@ pub(super) async fn place(
     context: &Arc<NodeContext>,
     commands: &mut [Prepared],
 ) -> Option<OwnedMutexGuard<()>> {
-    // Below level 2, nodes of the older version would ignore the field and place differently.
-    if commands.iter().all(Result::is_err) || context.catalogue().level() < 2 {
+    if commands.iter().all(Result::is_err) {
         return None;
     }
     let answers = report::gather(context, &report::of_node()).await;

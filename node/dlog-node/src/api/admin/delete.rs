@@ -74,11 +74,6 @@ async fn run(
         let partitions = known.iter().flat_map(|topic| catalogue.partitions_of(*topic));
         delete.greatest_term =
             partitions.map(|partition| view.term(partition.log)).max().unwrap_or_default();
-        if CommandBody::DeleteTopic(delete.clone()).level() > catalogue.level() {
-            // During an upgrade, nodes of the older version would ignore this field and get another
-            // catalogue.
-            delete.greatest_term = 0;
-        }
         Ok((*id, CommandBody::DeleteTopic(delete)))
     };
     let commands = wanted.iter().zip(known).map(prepare).collect();

@@ -38,10 +38,8 @@ pub async fn describe(
         &TopicRef::try_from(request.topic)?,
     )?;
     let log = lookup::partition(&catalogue, topic, PartitionIndex(request.partition))?.log;
-    let changes = topic
-        .settings
-        .changes(&request.config, topic.replicas, catalogue.level())
-        .map_err(refuse_setting)?;
+    let changes =
+        topic.settings.changes(&request.config, topic.replicas).map_err(refuse_setting)?;
     let after = topic.settings.altered(&changes).map_err(refuse_setting)?;
     let compacts = after.compacts_more_than(&topic.settings);
     if !compacts && !after.expires_more_than(&topic.settings) {

@@ -126,7 +126,7 @@ fn description<'a>(
     partitions: impl Iterator<Item = &'a PartitionInfo>,
     view: &ClusterView,
 ) -> TopicDescription {
-    let config = topic.settings.listed(catalogue.level());
+    let config = topic.settings.listed();
     let is_own = |key: &&String| {
         Setting::named(key).is_ok_and(|setting| topic.settings.own(setting).is_some())
     };

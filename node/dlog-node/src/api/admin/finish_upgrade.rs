@@ -7,7 +7,7 @@ use crate::cluster::upgrade::{finished_level, levels};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
-use dlog_replication::level::{LEVEL_OF_CERTIFICATE_USERS, LEVEL_OF_COMPACTION};
+use dlog_replication::level::LEVEL_OF_CERTIFICATE_USERS;
 use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,12 +34,6 @@ pub async fn finish(
         }
     }
     let versions: BTreeSet<String> = catalogue.nodes().map(|info| info.version.clone()).collect();
-    let compaction_begins = before < LEVEL_OF_COMPACTION && level >= LEVEL_OF_COMPACTION;
-    let compacted = catalogue
-        .topics()
-        .filter(|info| compaction_begins && info.settings.cleanup_policy().compacts());
-    let mut compacted_topics = Vec::from_iter(compacted.map(|info| info.name.to_string()));
-    compacted_topics.sort_unstable();
     let mut users_without_certificate = Vec::new();
     if (before + 1..=level).contains(&LEVEL_OF_CERTIFICATE_USERS) {
         (_, users_without_certificate) = catalogue.access().role_holders_by_login();
@@ -48,7 +42,7 @@ pub async fn finish(
         before,
         level,
         versions: Vec::from_iter(versions),
-        compacted_topics,
+        compacted_topics: catalogue.topics_awaiting_compaction(),
         users_without_certificate,
     })
 }

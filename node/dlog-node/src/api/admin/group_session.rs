@@ -1,14 +1,12 @@
 //! The session timeout of a shared group: its own, or else the node's.
 
 use super::{dry_run, execute, rejection};
-use crate::api::cluster::metadata::Metadata;
 use crate::auth::Caller;
 use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_groups::request::SESSION_MAX;
 use dlog_replication::command::SetGroupSession;
-use dlog_replication::level::LEVEL_OF_GROUP_SESSIONS;
 use dlog_replication::{CommandBody, CommandOutcome};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,11 +41,6 @@ pub async fn set(
         let least = shortest(context).as_millis();
         let most = SESSION_MAX.as_millis();
         return Err(invalid_argument(format!("a group's session timeout is {least} to {most} ms")));
-    }
-    if !Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_GROUP_SESSIONS).await? {
-        let text = "a group's settings need version 0.5 on all nodes; then run `dlog cluster \
-                    finish-upgrade`";
-        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
     }
     let session_ms = timeout.map_or(0, |timeout| timeout.as_millis() as u32);
     let body =

@@ -8,7 +8,7 @@ use dlog_core::{LogId, ReplicaId, text};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo};
 use dlog_replication::planner::{Forecast, Move};
-use dlog_replication::quorum::{Quorum, Subject, may_lose};
+use dlog_replication::quorum::{Quorum, Subject, majority, may_lose};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -145,8 +145,15 @@ pub(super) fn check_dead(
         )));
     }
     let held = catalogue.replicas_on(node.node).map(|(_, partition)| partition);
+    // Before a migration, no node of this version stands for election.
+    let could_elect = |info: &PartitionInfo| {
+        let alive = info.confirmed.iter().filter(|it| view.node(it.node()).is_some()).count();
+        catalogue.needs_migration()
+            && info.is_confirmed()
+            && alive >= majority(info.confirmed.len())
+    };
     let without: Vec<String> = held
-        .filter(|info| view.leader(info.log).is_none())
+        .filter(|info| view.leader(info.log).is_none() && !could_elect(info))
         .map(|info| partition_name(catalogue, info))
         .collect();
     if without.is_empty() {

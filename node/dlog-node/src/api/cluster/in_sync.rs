@@ -107,7 +107,6 @@ async fn ask(context: &NodeContext, node: NodeId) -> Option<Vec<ReplicaReport>> 
     (report.node_id == node.0).then_some(report.replicas)
 }
 
-/// Nodes of version 0.2.0 report all their replicas, so the exceptions are picked here too.
 fn lagging(replicas: Vec<ReplicaReport>) -> Lagging {
     // Only a leader lists replicas in sync.
     let lags = |report: &ReplicaReport| (1..report.voters.len()).contains(&report.in_sync.len());

@@ -49,7 +49,7 @@ pub async fn topics(
         {
             continue;
         }
-        let mut topic = without_partitions(&catalogue, info);
+        let mut topic = without_partitions(info);
         for partition in catalogue.partitions_of(info.topic) {
             let replica = match context.find_replica(partition.log) {
                 Some(handle) => Some(replica(&handle, deadline).await),
@@ -68,8 +68,8 @@ pub async fn topics(
     Ok(v1::LocalTopicsResponse { topics })
 }
 
-fn without_partitions(catalogue: &Catalogue, info: &TopicInfo) -> LocalTopic {
-    let config = info.settings.listed(catalogue.level());
+fn without_partitions(info: &TopicInfo) -> LocalTopic {
+    let config = info.settings.listed();
     let is_own = |key: &&String| {
         Setting::named(key).is_ok_and(|setting| info.settings.own(setting).is_some())
     };

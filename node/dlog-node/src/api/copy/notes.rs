@@ -7,30 +7,19 @@ use crate::base::clock::wall_clock;
 use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
 use dlog_core::TopicId;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::limits::COMMAND_BYTES_MAX;
 use dlog_protocol::v1;
 use dlog_replication::catalogue::CopyInfo;
 use dlog_replication::command::{CopyLoss, CopyNote, NoteCopies};
-use dlog_replication::level::LEVEL_OF_COPY_NOTES;
 use dlog_replication::{Catalogue, CommandBody};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Fails until the upgrade to version 0.5 is finished.
-pub(crate) async fn check_level(context: &Arc<NodeContext>) -> Result<(), ErrorDetail> {
-    if Metadata::new(Arc::clone(context)).has_level(LEVEL_OF_COPY_NOTES).await? {
-        return Ok(());
-    }
-    let text =
-        "notes on copies need version 0.5 on all nodes; then run `dlog cluster finish-upgrade`";
-    Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text))
-}
-
 /// Stores notes. They come every few seconds, so they stay out of the audit log.
 ///
 /// # Errors
-/// `unsupported` below level 6; `permission_denied` for a topic, after the others were noted.
+/// `permission_denied` for a topic, after the others were noted.
 pub async fn note(
     context: &Arc<NodeContext>,
     caller: &Caller,
@@ -38,7 +27,6 @@ pub async fn note(
 ) -> Result<v1::NoteCopiesResponse, ErrorDetail> {
     // An age counts back from the request's arrival, not from the end of the waits below.
     let now_ms = wall_clock().0;
-    check_level(context).await?;
     if request.notes.iter().any(|note| context.catalogue().topic(TopicId(note.topic_id)).is_none())
     {
         Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
@@ -68,12 +56,11 @@ pub async fn note(
 /// The notes on the topics that the caller may see.
 ///
 /// # Errors
-/// `unsupported` below level 6.
+/// Those of group 0.
 pub async fn describe(
     context: &Arc<NodeContext>,
     caller: &Caller,
 ) -> Result<v1::DescribeCopiesResponse, ErrorDetail> {
-    check_level(context).await?;
     Metadata::new(Arc::clone(context)).catch_up(Instant::now()).await?;
     let catalogue = context.catalogue();
     let seen = catalogue.copies().filter(|(name, _)| caller.sees_topic(name));

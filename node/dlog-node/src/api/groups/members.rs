@@ -2,10 +2,9 @@
 
 use super::finding::catalogue_for;
 use super::{GroupApi, assignment, committed_offsets, forwarded, refusal, unexpected};
-use crate::api::cluster::metadata::Metadata;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::limits::{COORDINATOR_TOPIC, PARTITIONS_MAX};
 use dlog_core::{PartitionIndex, TopicId};
 use dlog_groups::shared::{Beat, JOINS, LEAVES, Subscription};
@@ -13,7 +12,6 @@ use dlog_groups::{Answer, GroupError, Request};
 use dlog_protocol::v1;
 use dlog_protocol::v1::members_client::MembersClient;
 use dlog_replication::Catalogue;
-use dlog_replication::level::LEVEL_OF_SHARED_GROUPS;
 use std::time::Duration;
 use tonic::transport::Channel;
 
@@ -99,22 +97,8 @@ impl GroupApi {
         &self,
         group: &str,
     ) -> Result<Option<MembersClient<Channel>>, ErrorDetail> {
-        check_level(&self.metadata).await?;
         self.other_node(group).await?.map(|node| self.context.peers.members(node)).transpose()
     }
-}
-
-/// A coordinator of version 0.3 would ignore shared members.
-///
-/// # Errors
-/// `unsupported` until the upgrade is finished, and those of group 0.
-pub async fn check_level(metadata: &Metadata) -> Result<(), ErrorDetail> {
-    if !metadata.has_level(LEVEL_OF_SHARED_GROUPS).await? {
-        let text =
-            "shared groups need version 0.4 on all nodes; then run `dlog cluster finish-upgrade`";
-        return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
-    }
-    Ok(())
 }
 
 /// Fills in the ids and partition counts of a subscription's topics.

@@ -28,12 +28,11 @@ impl GroupApi {
             let mut node = context.peers.group_members(node)?;
             return forwarded(node.list_waiting(context.peers.request(request)).await);
         }
-        let level = context.catalogue().level();
         for (joiner, waited) in context.groups.waiting.all(context.clock.now()) {
             if joiner.group == request.group {
                 response.members.push(dlog_protocol::message!(WaitingMember {
                     protocol: joiner.protocol().to_owned(),
-                    reason: joiner.reason(level).to_owned(),
+                    reason: joiner.reason().to_owned(),
                     client: joiner.client,
                     host: joiner.host,
                     waited_ms: waited.as_millis() as u64

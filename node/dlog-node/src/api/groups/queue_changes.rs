@@ -16,7 +16,6 @@ use dlog_core::queue::settings::{self, DEAD_LETTER, FROM};
 use dlog_core::text::quote;
 use dlog_groups::{Answer, Request, queue};
 use dlog_protocol::v1::{ConfigureQueueRequest, DescribeQueueRequest, QueueDefinition, QueueMode};
-use dlog_replication::level::LEVEL_OF_QUEUES;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What has a name at its coordinator.
@@ -34,7 +33,7 @@ type Texts = BTreeMap<String, String>;
 
 impl GroupApi {
     pub(in crate::api) async fn named(&self, name: &str) -> Result<Named, ErrorDetail> {
-        if self.context.catalogue().level() < LEVEL_OF_QUEUES || self.is_unused().await? {
+        if self.is_unused().await? {
             return Ok(Named::Nothing);
         }
         match self.queue_definition(name).await {

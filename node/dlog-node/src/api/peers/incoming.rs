@@ -230,9 +230,9 @@ struct Told {
 impl Told {
     /// A notice with the addresses of the connected nodes and this node's state. It leaves out
     /// what hasn't changed.
-    fn news(&mut self, context: &NodeContext) -> v1::ConditionNotice {
+    fn news(&mut self, context: &NodeContext) -> v1::PeerNotice {
         let book = context.peers.book();
-        let mut notice = v1::ConditionNotice::default();
+        let mut notice = v1::PeerNotice::default();
         let generation = book.generation();
         if self.addresses.replace(generation) != Some(generation) {
             let known = |(node, peer_address): (NodeId, String)| v1::NodeAddress {
@@ -244,7 +244,7 @@ impl Told {
         let own = context.own_state();
         if self.state.as_ref() != Some(&own) {
             notice.state = Some(state::to_message(&own));
-            notice.condition = own.checks.map(|checks| state::to_condition(&own, checks));
+            notice.condition = Some(state::to_condition(&own));
             self.state = Some(own);
         }
         notice

@@ -20,10 +20,7 @@ use dlog_groups::request::Partition;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{self, ConfigureQueueRequest, QueueDefinition, QueueMode};
 use dlog_replication::Catalogue;
-use dlog_replication::level::{
-    LEVEL_OF_DEFAULT_DELAYS, LEVEL_OF_KAFKA_4_4, LEVEL_OF_LARGE_QUEUES, LEVEL_OF_LETTERS,
-    LEVEL_OF_SCHEDULING,
-};
+use dlog_replication::level::LEVEL_OF_DEFAULT_DELAYS;
 use prost::Message as _;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -66,7 +63,7 @@ impl QueueApi {
         check_topics(request.topics.len()).map_err(invalid_argument)?;
         let mode = QueueMode::try_from(request.mode)
             .map_err(|_| invalid_argument("the mode is unknown"))?;
-        self.check_usable(&request.queue).await?;
+        QueueApi::check_name(&request.queue)?;
         if !self.groups.passes_on() {
             return self.carry_out(request).await;
         }
@@ -199,10 +196,7 @@ impl QueueApi {
             change.settings.entry(settings::DELAY_MAX_DEFAULT.to_owned()).or_insert(Some(limit));
         }
         let settings = known.changed(&change).map_err(|error| refusal(&error))?.settings;
-        if catalogue.level() >= LEVEL_OF_LETTERS
-            && exists
-            && settings.dead_letter != known.settings.dead_letter
-        {
+        if exists && settings.dead_letter != known.settings.dead_letter {
             let former = known
                 .settings
                 .dead_letter
@@ -355,30 +349,10 @@ impl QueueApi {
             return Err(invalid_argument(format!("a queue has no setting {name:.80}")));
         }
         settings::Settings::parse(&request.settings).map_err(invalid_argument)?;
-        // Version 0.7 refuses these names, and can't load a queue that has one of them.
-        for name in settings::SCHEDULING {
-            if request.settings.get(name).is_some_and(|value| !settings::is_off(value)) {
-                self.check_schedules(name).await?;
-            } else if names(request, name)
-                && !self.groups.metadata().has_level(LEVEL_OF_SCHEDULING).await?
-            {
-                leave_out(request, name);
-            }
-        }
-        if request.settings.get(settings::PAUSED).is_some_and(|value| !settings::is_off(value)) {
-            self.check_upgraded("pausing a queue").await?;
-        } else if names(request, settings::PAUSED)
-            && !self.groups.metadata().has_level(LEVEL_OF_LARGE_QUEUES).await?
-        {
-            leave_out(request, settings::PAUSED);
-        }
         if names(request, settings::DELAY_MAX_DEFAULT)
             && !self.groups.metadata().has_level(LEVEL_OF_DEFAULT_DELAYS).await?
         {
             spell_out_default_limit(request);
-        }
-        if self.context().catalogue().level() < LEVEL_OF_KAFKA_4_4 {
-            leave_out(request, settings::COPIES_RECORD);
         }
         request.by_admin = caller.fingerprint().is_some();
         request.user = caller.name().to_owned();
@@ -417,19 +391,12 @@ pub(super) fn settings_change(
     catalogue: &Catalogue,
     request: &ConfigureQueueRequest,
 ) -> Result<Configure, ErrorDetail> {
-    // Older versions can't load a queue that has these settings, so their defaults aren't stored.
+    // Version 0.9 stores no defaults of these, and all nodes must store alike.
     let is_left_out = |name: &str, value: &str| match name {
         settings::REMEMBERS => value.trim().eq_ignore_ascii_case("true"),
         settings::PAUSED => settings::is_off(value),
         _ => false,
     };
-    let forgets = request
-        .settings
-        .get(settings::REMEMBERS)
-        .is_some_and(|value| !is_left_out(settings::REMEMBERS, value));
-    if forgets && catalogue.level() < LEVEL_OF_LETTERS {
-        return Err(super::letters::before_upgrade());
-    }
     if let Some(topic) =
         settings::Settings::parse(&request.settings).map_err(invalid_argument)?.dead_letter
         && !request.copied

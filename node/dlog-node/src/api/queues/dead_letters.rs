@@ -17,7 +17,7 @@ use dlog_core::limits::MIB;
 use dlog_core::{BatchBuilder, Codec, LogId, NodeId, Offset, PartitionIndex, Record, TopicId};
 use dlog_groups::message::Fate;
 use dlog_groups::queue::exchange::{Burial, Buried, Dying, Span};
-use dlog_protocol::dead_letter::{BASE_OFFSET_HEADER, NOT_COPIED, Origin};
+use dlog_protocol::dead_letter::{BASE_OFFSET_HEADER, Origin};
 use dlog_protocol::v1::{AppendLettersRequest, QueueMessage};
 use dlog_protocol::{Isolation, TopicRef};
 use dlog_replication::catalogue::TopicInfo;
@@ -183,7 +183,7 @@ impl QueueApi {
         Ok(())
     }
 
-    /// Returns the offset of the first letter, unless the leader is older than version 0.7.
+    /// Returns the offset of the first letter.
     async fn send(&self, request: AppendLettersRequest) -> Result<Option<u64>, ErrorDetail> {
         let peers = &self.context().peers;
         match self
@@ -282,9 +282,7 @@ impl Letters<'_> {
         let topic = self.topic.to_owned();
         let queue = self.burial.queue.clone();
         let has_record = record.is_some();
-        // The commands of version 0.7 know a letter without its record only by its message.
-        let message =
-            if has_record { run.reason.clone() } else { format!("{}{NOT_COPIED}", run.reason) };
+        let message = run.reason.clone();
         let partition = run.span.index;
         let deliveries = run.deliveries;
         let mut letter = Record { timestamp: wall_clock(), ..record.unwrap_or_default() };

@@ -79,7 +79,6 @@ impl QueueApi {
     ) -> Result<v1::DiscardDelayedResponse, ErrorDetail> {
         self.groups.check_change(caller, Operation::AlterConfigs, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
-        self.check_schedules("discarding delayed jobs").await?;
         self.check_may_exist(&request.queue).await?;
         let what = format!("discard {count} delayed jobs of queue {}", quote(&request.queue));
         let carry_out = async {
@@ -106,7 +105,6 @@ impl QueueApi {
     ) -> Result<v1::HurryResponse, ErrorDetail> {
         self.groups.check_change(caller, Operation::AlterConfigs, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
-        self.check_upgraded("retrying delayed jobs").await?;
         self.check_may_exist(&request.queue).await?;
         let what = format!("retry {count} delayed jobs of queue {}", quote(&request.queue));
         let carry_out = async {

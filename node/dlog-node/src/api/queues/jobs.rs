@@ -8,7 +8,7 @@ use crate::api::lookup;
 use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
@@ -16,7 +16,6 @@ use dlog_groups::queue::{Answer, DeadChange, Failure, JobState, Listed, PAGE_RAN
 use dlog_protocol::v1::{self, DeadJobsChange, JobRange};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::Catalogue;
-use dlog_replication::level::LEVEL_OF_DEAD_JOBS;
 use std::collections::BTreeSet;
 
 impl QueueApi {
@@ -31,7 +30,7 @@ impl QueueApi {
         request: v1::ListJobsRequest,
     ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
-        self.check_lists_jobs(&request.queue).await?;
+        self.check_may_exist(&request.queue).await?;
         let page = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
                 let peers = &self.context().peers;
@@ -52,7 +51,6 @@ impl QueueApi {
         request: v1::ListJobsRequest,
     ) -> Result<v1::ListJobsResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
-        self.check_schedules("listing ready jobs").await?;
         self.check_may_exist(&request.queue).await?;
         let page = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
@@ -120,7 +118,7 @@ impl QueueApi {
         };
         self.groups.check_change(caller, operation, &request.queue).await?;
         let count = self.check_ranges(caller, &request.jobs)?;
-        self.check_lists_jobs(&request.queue).await?;
+        self.check_may_exist(&request.queue).await?;
         let what = format!("{verb} {count} dead jobs of queue {}", quote(&request.queue));
         let carry_out = async {
             if let Some(node) = self.groups.other_node(&request.queue).await? {
@@ -154,15 +152,6 @@ impl QueueApi {
             lookup::check_permission(caller, Operation::Read, &catalogue, &TopicRef::Id(topic))?;
         }
         Ok(ranges.iter().fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first)))
-    }
-
-    async fn check_lists_jobs(&self, queue: &str) -> Result<(), ErrorDetail> {
-        if !self.groups.metadata().has_level(LEVEL_OF_DEAD_JOBS).await? {
-            let text = "lists of jobs need version 0.6 on all nodes; then run `dlog cluster \
-                        finish-upgrade`";
-            return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
-        }
-        self.check_may_exist(queue).await
     }
 }
 

@@ -13,7 +13,7 @@ use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::queues::{letter_topics, survey};
 use crate::state::groups::{MeasuredPartition, MeasuredQueue};
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::ErrorDetail;
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId};
 use dlog_groups::queue::exchange::Span;
@@ -22,7 +22,6 @@ use dlog_groups::queue::{
 };
 use dlog_protocol::v1::{self, JobRange};
 use dlog_protocol::{TopicRef, message};
-use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,31 +30,18 @@ use tokio::time::Instant;
 /// background.
 const COUNT_WAIT: Duration = Duration::from_millis(300);
 
-pub(super) fn before_upgrade() -> ErrorDetail {
-    let text = "queues remember the jobs of their letters once all nodes run version 0.7; then run \
-                `dlog cluster finish-upgrade`";
-    ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text)
-}
-
 impl QueueApi {
-    async fn check_has_letters(&self, queue: &str) -> Result<(), ErrorDetail> {
-        if !self.groups.metadata().has_level(LEVEL_OF_LETTERS).await? {
-            return Err(before_upgrade());
-        }
-        self.check_may_exist(queue).await
-    }
-
     /// As [`QueueApi::describe`], with the counts of dead jobs.
     ///
     /// # Errors
-    /// The same, and `unsupported`.
+    /// The same.
     pub async fn describe_details(
         &self,
         caller: &Caller,
         request: v1::DescribeQueueRequest,
     ) -> Result<v1::QueueDetails, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
-        self.check_has_letters(&request.queue).await?;
+        self.check_may_exist(&request.queue).await?;
         let mut details = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
                 let peers = &self.context().peers;
@@ -122,7 +108,7 @@ impl QueueApi {
         request: v1::ListLettersRequest,
     ) -> Result<v1::ListLettersResponse, ErrorDetail> {
         self.groups.check(caller, Operation::Describe, &request.queue, [])?;
-        self.check_has_letters(&request.queue).await?;
+        self.check_may_exist(&request.queue).await?;
         let mut page = match self.groups.other_node(&request.queue).await? {
             Some(node) => {
                 let peers = &self.context().peers;
@@ -226,7 +212,7 @@ impl QueueApi {
             )));
         }
         self.check_topics_of(caller, &request)?;
-        self.check_has_letters(&request.queue).await?;
+        self.check_may_exist(&request.queue).await?;
         let jobs = request.ranges.iter().filter_map(|range| range.jobs.as_ref());
         let count = jobs.fold(0, |sum: u64, jobs| sum.saturating_add(jobs.end - jobs.first));
         let what = if count > 0 { format!("{count} dead jobs") } else { "dead letters".to_owned() };

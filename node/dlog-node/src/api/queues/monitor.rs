@@ -5,7 +5,6 @@ use crate::api::groups::GroupApi;
 use crate::cluster::lag::MEASURE_EVERY;
 use crate::cluster::queues::survey_all;
 use crate::state::context::NodeContext;
-use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -58,9 +57,7 @@ impl Monitor {
             }
             self.api.keep_backlogs(&queues);
             *context.groups.described_queues.lock().expect("no holder panics") = Arc::new(queues);
-            if context.catalogue().level() >= LEVEL_OF_LETTERS {
-                self.measured.notify_one();
-            }
+            self.measured.notify_one();
         }
     }
 

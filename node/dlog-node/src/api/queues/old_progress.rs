@@ -6,13 +6,11 @@ use crate::api::lookup;
 use crate::auth::Caller;
 use crate::cluster::unread;
 use dlog_core::error::{ErrorCode, ErrorDetail};
-use dlog_core::queue::settings::DEAD_LETTER;
 use dlog_core::queue::{progress_for, progress_of, reads_letters};
 use dlog_core::{Offset, PartitionIndex};
 use dlog_groups::queue::exchange::Span;
 use dlog_groups::queue::{LetterChange, LetterRange, Request};
 use dlog_protocol::v1::{DescribeQueueRequest, DescribeQueueResponse, QueuePartition};
-use dlog_replication::level::LEVEL_OF_LETTERS;
 
 impl QueueApi {
     /// Tells a queue that is coordinated here which of its letters that command has sent.
@@ -95,15 +93,7 @@ impl QueueApi {
 
     async fn letter_topics_of(&self, queue: &str) -> Result<Vec<String>, ErrorDetail> {
         let request = DescribeQueueRequest { queue: queue.to_owned(), definition_only: true };
-        if self.context().catalogue().level() >= LEVEL_OF_LETTERS {
-            return Ok(self
-                .describe_details(&Caller::node(&self.context().auth), request)
-                .await?
-                .letter_topics);
-        }
-        let mut settings =
-            self.describe_all(request).await?.definition.unwrap_or_default().settings;
-        Ok(Vec::from_iter(settings.remove(DEAD_LETTER)))
+        Ok(self.describe_details(&Caller::node(&self.context().auth), request).await?.letter_topics)
     }
 }
 

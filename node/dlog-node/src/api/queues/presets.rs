@@ -8,11 +8,10 @@ use crate::auth::{Caller, Operation};
 use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::queues::definition;
-use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::queue::{Answer, Configure, Definition, Request};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_protocol::v1::{ConfigureQueueRequest, QueueDefinition};
-use dlog_replication::level::LEVEL_OF_PRESETS;
 use std::collections::BTreeMap;
 
 impl QueueApi {
@@ -65,14 +64,9 @@ impl QueueApi {
         if !only_reads {
             self.check_alteration(caller, &request.queue).await?;
         }
-        self.check_usable(&request.queue).await?;
+        QueueApi::check_name(&request.queue)?;
         if !request.topics.is_empty() {
             return Err(invalid_argument("only a queue has topics"));
-        }
-        if !self.groups.metadata().has_level(LEVEL_OF_PRESETS).await? {
-            let text = "settings without a queue need version 0.6 on all nodes; then run `dlog \
-                        cluster finish-upgrade`";
-            return Err(ErrorDetail::rejected(ErrorCode::Unsupported, Stage::Service, text));
         }
         let mut what = None;
         if self.groups.passes_on() && !only_reads {
@@ -88,9 +82,7 @@ impl QueueApi {
         &self,
         name: &str,
     ) -> Result<Option<BTreeMap<String, String>>, ErrorDetail> {
-        let is_possible =
-            self.context().catalogue().level() >= LEVEL_OF_PRESETS && name.len() <= NAME_BYTES_MAX;
-        if !is_possible || name.is_empty() || self.groups.is_unused().await? {
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || self.groups.is_unused().await? {
             return Ok(Some(BTreeMap::new()));
         }
         match self

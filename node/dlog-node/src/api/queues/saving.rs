@@ -88,7 +88,6 @@ impl QueueApi {
         if request.ranges.len() > SAVED_RANGES_MAX {
             return Err(invalid_argument(format!("give {SAVED_RANGES_MAX} ranges at most")));
         }
-        self.check_upgraded("restoring jobs").await?;
         if request.ranges.is_empty() {
             return Ok(v1::RestoreJobsResponse::default());
         }

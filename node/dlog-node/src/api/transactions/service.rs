@@ -1,7 +1,7 @@
 //! Transactions for dlog's own clients. Any node checks the caller's permissions, and forwards the
 //! request to the coordinator's node, which handles it with the same functions.
 
-use super::{ask, check_enabled, list_here};
+use super::{ask, list_here};
 use crate::api::cuts;
 use crate::api::groups::gathering::Part;
 use crate::api::groups::{GroupApi, forwarded};
@@ -128,7 +128,6 @@ impl TransactionApi {
         caller: &Caller,
         request: v1::ListTransactionsRequest,
     ) -> Result<v1::ListTransactionsResponse, ErrorDetail> {
-        check_enabled(self.context()).await?;
         if !self.groups.passes_on() {
             return Ok(own_list(self.context(), request.all).await);
         }
@@ -218,8 +217,7 @@ impl TransactionApi {
         if !(1..=TRANSACTIONAL_ID_BYTES_MAX).contains(&id.len()) {
             return Err(refusal(&TransactionError::InvalidId));
         }
-        caller.may(Permission::transactional_id(operation, id))?;
-        check_enabled(self.context()).await
+        caller.may(Permission::transactional_id(operation, id))
     }
 
     /// A client of the node that coordinates an id or a group; `None` if that is this node.

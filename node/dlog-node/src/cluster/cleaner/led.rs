@@ -15,7 +15,6 @@ use dlog_core::limits::MIB;
 use dlog_core::{LogId, MonotonicTime, NodeId, Term, TimestampMs};
 use dlog_protocol::v1::NodeReportRequest;
 use dlog_replication::Catalogue;
-use dlog_replication::level::LEVEL_OF_COMPACTION;
 use dlog_storage::OsDisk;
 use dlog_storage::compaction::{
     Cleaner, CleanerOptions, CompactionSettings, Leader, Resources, Step,
@@ -254,7 +253,7 @@ impl Led {
 fn settings_of(catalogue: &Catalogue, log: LogId) -> Option<CompactionSettings> {
     let settings = deletions::settings_of(catalogue, log)?;
     let compacts = settings.cleanup_policy().compacts() && !log.has_state();
-    (compacts && catalogue.level() >= LEVEL_OF_COMPACTION).then(|| CompactionSettings {
+    compacts.then(|| CompactionSettings {
         dirty_ratio: settings.min_cleanable_dirty_ratio(),
         segment_ms: settings.segment_ms(),
         min_lag_ms: settings.min_compaction_lag_ms(),

@@ -76,7 +76,6 @@ fn waiting(context: &NodeContext, most: usize) -> Vec<NodeTrouble> {
     let mut all = context.groups.waiting.all(context.clock.now());
     all.retain(|(_, waited)| *waited >= WAITED_MIN);
     all.dedup_by(|(one, _), (other, _)| one.group == other.group);
-    let level = context.catalogue().level();
     let warning = |(joiner, _): &(Joiner, Duration)| NodeTrouble {
         code: "group_member_waits".into(),
         subject: format!("group {}", text::escape(&joiner.group)),
@@ -84,7 +83,7 @@ fn waiting(context: &NodeContext, most: usize) -> Vec<NodeTrouble> {
             "{} at {} reads nothing: {}",
             text::escape(&joiner.client),
             joiner.host,
-            joiner.reason(level)
+            joiner.reason()
         ),
         next: "give it the group.protocol of the others, or stop those".into(),
         warning: true,

@@ -6,7 +6,6 @@ use crate::state::context::NodeContext;
 use dlog_core::{TopicName, units};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
-use dlog_replication::level::LEVEL_OF_COPY_NOTES;
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -24,9 +23,6 @@ pub struct Mirrored {
 /// The mirrors whose first partition is led here, the oldest first.
 pub fn led_here(context: &NodeContext) -> Vec<Mirrored> {
     let catalogue = context.catalogue();
-    if catalogue.level() < LEVEL_OF_COPY_NOTES {
-        return Vec::new();
-    }
     let now_ms = wall_clock().0;
     let mirrors = catalogue.topics().filter(|topic| topic.settings.mirrors().is_some());
     let mut all = Vec::from_iter(

@@ -8,7 +8,6 @@ use dlog_groups::request::Partition;
 use dlog_protocol::v1::UnreadRecords;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
-use dlog_replication::level::LEVEL_OF_LETTERS;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Found = BTreeMap<Place, UnreadRecords>;
@@ -27,7 +26,7 @@ fn place_of(catalogue: &Catalogue, ((topic, index), offset): (Partition, u64)) -
 
 /// The first offset to read in each partition that may have uncounted letters.
 fn first_uncounted(catalogue: &Catalogue, status: &Status) -> Vec<(Partition, Place)> {
-    if !status.definition.settings.remembers || catalogue.level() < LEVEL_OF_LETTERS {
+    if !status.definition.settings.remembers {
         return Vec::new();
     }
     // Until a mirror is promoted, the queue at its source answers for the letters.

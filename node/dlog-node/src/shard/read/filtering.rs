@@ -14,7 +14,6 @@ use dlog_core::limits::{
 };
 use dlog_core::{BatchHeader, Offset, TimestampMs};
 use dlog_protocol::ConsumeInput;
-use dlog_replication::level::LEVEL_OF_FRAMED_JSON;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -43,13 +42,9 @@ pub struct Filtering {
 
 impl Filtering {
     /// `None` if the request asks for all records, whole.
-    pub fn of(input: &ConsumeInput, level: u32) -> Option<Filtering> {
-        let mut selection =
+    pub fn of(input: &ConsumeInput) -> Option<Filtering> {
+        let selection =
             Some(&input.selection).filter(|selection| !selection.is_everything())?.clone();
-        // A reader must get the same records from every replica.
-        if level < LEVEL_OF_FRAMED_JSON {
-            selection.filter = selection.filter.ignoring_framed();
-        }
         Some(Filtering { selection: Arc::new(selection), stop_at: input.stop_at })
     }
 

@@ -1,10 +1,9 @@
 //! What dlog's own readers get of a read: it is cut at their end, loses its hidden batches, and is
 //! then filled or filtered.
 
-use super::{Answer, Filtering, PartitionReader, Read, filling};
+use super::{Answer, Filtering, PartitionReader, Read};
 use crate::base::errors::{no_memory, out_of_range};
 use bytes::Bytes;
-use dlog_core::batch::BATCH_HEADER_BYTES;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, TimestampMs};
 use dlog_memory::Reservation;
@@ -19,8 +18,6 @@ use std::ops::Range;
 #[derive(Debug)]
 pub struct RecordOptions {
     pub bytes_max: usize,
-    /// Whether the client takes a gap for damage.
-    pub needs_fillers: bool,
     pub filtering: Option<Filtering>,
     /// The first offset of each transaction that was open at the reader's cut, by its producer.
     pub open_at_cut: BTreeMap<i64, Offset>,
@@ -47,7 +44,7 @@ impl Chunk {
 
     /// The bytes that count against a quota.
     pub fn charged_bytes(&self) -> usize {
-        stored(&self.read.batches).1.max(self.scanned_bytes)
+        self.read.batches.iter().map(Bytes::len).sum::<usize>().max(self.scanned_bytes)
     }
 }
 
@@ -65,7 +62,7 @@ impl PartitionReader {
         mut answer: Answer<'_>,
         Range { start: from, end: bound }: Range<Offset>,
         until: Option<Offset>,
-        RecordOptions { bytes_max, needs_fillers, filtering, open_at_cut }: &'a RecordOptions,
+        RecordOptions { bytes_max, filtering, open_at_cut }: &'a RecordOptions,
     ) -> Result<impl Future<Output = Result<Chunk, ErrorDetail>> + use<'a>, ErrorDetail> {
         let (read, wait) =
             if filtering.as_ref().is_some_and(|filtering| filtering.selection.is_offsets_only) {
@@ -81,14 +78,10 @@ impl PartitionReader {
                 }
             };
         let mut read = trim(read, until);
-        let mut memory = answer.finish();
-        let has_transactions = self.replica.progress().has_transactions;
-        if has_transactions {
+        let memory = answer.finish();
+        if self.replica.progress().has_transactions {
             drop_hidden(&mut read);
             drop_open(&mut read, open_at_cut);
-        }
-        if *needs_fillers && (has_transactions || from < self.replica.compacted().to) {
-            read = filling::fill(read, from, *bytes_max, &mut memory);
         }
         let chunk = Chunk::stored(read, memory);
         Ok(async move {
@@ -103,16 +96,10 @@ impl PartitionReader {
     /// Counts batches that are sent, and their records from `from` on, for the replica and in
     /// `total`.
     pub fn count_sent(&self, batches: &[Bytes], from: Offset, total: &Traffic) {
-        let (count, bytes) = stored(batches);
+        let bytes: usize = batches.iter().map(Bytes::len).sum();
         let records = gaps::records_from(batches, from);
         [total, &self.replica.reads]
             .iter()
-            .for_each(|traffic| traffic.add(count, records, bytes as u64));
+            .for_each(|traffic| traffic.add(batches.len() as u64, records, bytes as u64));
     }
-}
-
-/// The number and the bytes of the batches that come from the log, and are no fillers.
-pub(super) fn stored(batches: &[Bytes]) -> (u64, usize) {
-    let lengths = batches.iter().map(Bytes::len).filter(|bytes| *bytes > BATCH_HEADER_BYTES);
-    lengths.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes))
 }

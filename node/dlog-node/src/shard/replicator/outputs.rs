@@ -303,6 +303,10 @@ fn is_coordinator(log: LogId) -> bool {
 fn is_usual(refusal: &Refusal) -> bool {
     matches!(
         refusal,
-        Refusal::NotDurable | Refusal::NotAMember(_) | Refusal::DiskFull | Refusal::DiskStuck
+        Refusal::NotDurable
+            | Refusal::NotAMember(_)
+            | Refusal::DiskFull
+            | Refusal::DiskStuck
+            | Refusal::Abstains
     )
 }

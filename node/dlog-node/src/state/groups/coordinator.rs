@@ -83,32 +83,8 @@ impl Environment for Task {
         self.expiry.allows(&self.replicas, expires_ms, (now.0, self.offsets_retention()))
     }
 
-    fn allows_dead_jobs(&self) -> bool {
-        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_DEAD_JOBS
-    }
-
-    fn allows_letters(&self) -> bool {
-        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LETTERS
-    }
-
-    fn allows_lock_ends(&self) -> bool {
-        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_ENDS
-    }
-
-    fn allows_large_queues(&self) -> bool {
-        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LARGE_QUEUES
-    }
-
-    fn allows_lock_rests(&self) -> bool {
-        self.catalogue.borrow().level() >= dlog_replication::level::LEVEL_OF_LOCK_RESTS
-    }
-
-    fn topics_of_mixed_groups(&self) -> Option<Arc<dyn Topics>> {
-        let catalogue = Arc::clone(&self.catalogue.borrow());
-        if catalogue.level() < dlog_replication::level::LEVEL_OF_MIXED_GROUPS {
-            return None;
-        }
-        Some(Arc::new(TopicsOf(catalogue)))
+    fn topics(&self) -> Option<Arc<dyn Topics>> {
+        Some(Arc::new(TopicsOf(Arc::clone(&self.catalogue.borrow()))))
     }
 }
 

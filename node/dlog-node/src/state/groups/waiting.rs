@@ -48,12 +48,9 @@ impl Joiner {
         if self.is_classic { "classic" } else { "consumer" }
     }
 
-    /// Why it waits, in a cluster of this feature level.
-    pub fn reason(&self, level: u32) -> &'static str {
-        if level < dlog_replication::level::LEVEL_OF_MIXED_GROUPS {
-            "the group's members have the other group.protocol, and both can share a group only \
-             after `dlog cluster finish-upgrade`"
-        } else if self.is_classic {
+    /// Why it waits.
+    pub fn reason(&self) -> &'static str {
+        if self.is_classic {
             "the group's members have group.protocol=consumer, and this client is no plain consumer"
         } else {
             "the group's members are of Kafka Streams or Connect, have an assignor with data of its \

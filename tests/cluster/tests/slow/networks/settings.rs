@@ -101,23 +101,8 @@ fn listeners_that_do_not_fit_together_are_reported() {
 
 #[test]
 fn files_of_the_last_release_serve_kafkas_clients_after_the_upgrade() {
-    upgrade_from(
-        binary::released(),
-        "files_of_the_last_release_serve_kafkas_clients_after_the_upgrade",
-    );
-}
-
-/// That version advertised an address where it listened on a name.
-#[test]
-fn files_of_version_0_5_serve_kafkas_clients_after_the_upgrade() {
-    upgrade_from(
-        binary::older("0.5.0"),
-        "files_of_version_0_5_serve_kafkas_clients_after_the_upgrade",
-    );
-}
-
-fn upgrade_from(release: Result<std::path::PathBuf, String>, test: &str) {
-    let old = match release {
+    let test = "files_of_the_last_release_serve_kafkas_clients_after_the_upgrade";
+    let old = match binary::released() {
         Ok(old) => old,
         Err(why) => return skip("an upgrade under host names", &why),
     };

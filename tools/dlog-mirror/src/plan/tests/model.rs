@@ -8,8 +8,8 @@ use crate::facts::{
 use crate::kafka::{Bounds, Origin, Setting};
 use crate::plan::{Options, Step, plan};
 use dlog_client::v1::{CopyDescription, CopyLoss, GroupPosition};
+use dlog_replication::TopicSettings;
 use dlog_replication::settings::SettingChanges;
-use dlog_replication::{LEVEL, TopicSettings};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -97,9 +97,8 @@ impl Default for Model {
 }
 
 fn alter(settings: &mut TopicSettings, config: &Config) {
-    *settings = settings
-        .altered(&SettingChanges::requested(config, 1, LEVEL).expect("valid"))
-        .expect("valid");
+    *settings =
+        settings.altered(&SettingChanges::requested(config, 1).expect("valid")).expect("valid");
 }
 
 fn history(copy: &Log, source: &Log) -> History {
@@ -215,7 +214,7 @@ impl Model {
             copy: self.copy.as_ref().map(|it| CopyTopic {
                 id: 0,
                 partitions: copies.len(),
-                config: it.settings.listed(LEVEL),
+                config: it.settings.listed(),
             }),
             notes: self.copy.as_ref().map(|copy| copy.notes.clone()),
             partitions: (0..self.logs.len().max(copies.len())).map(partition).collect(),
@@ -232,12 +231,8 @@ impl Model {
             .iter()
             .flat_map(|copy| &copy.committed)
             .map(|(at, it)| (("t".to_owned(), *at as u32), it.clone()));
-        let mut facts = Facts {
-            cluster: Some("c".into()),
-            now_ms: Some(1),
-            topics: vec![topic],
-            ..Facts::default()
-        };
+        let mut facts =
+            Facts { cluster: Some("c".into()), now_ms: 1, topics: vec![topic], ..Facts::default() };
         facts.groups.all.push(Group {
             name: "g".into(),
             has_members_at_source: false,

@@ -4,7 +4,6 @@
 use anyhow::Context;
 use bytes::Bytes;
 use dlog_core::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchLimits, validate};
-use dlog_protocol::gaps::is_filler;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -296,6 +295,11 @@ impl BatchWriter {
     }
 }
 
+/// Whether a batch only covers a gap: a control batch that is only a header.
+fn is_filler(header: &BatchHeader) -> bool {
+    header.is_control() && header.total_bytes() == BATCH_HEADER_BYTES
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -365,10 +369,19 @@ mod tests {
     fn fillers_are_skipped_and_are_no_records() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("0.batches");
-        let gap = |from, to| {
-            let whole =
-                |(bytes, _): (Bytes, _)| (BatchHeader::decode(&bytes).expect("whole"), bytes);
-            Vec::from_iter(dlog_protocol::gaps::fillers(Offset(from)..Offset(to)).map(whole))
+        let filler = |base: u64, count: u32| {
+            let mut header = batches(base, 1)[0].0;
+            header.batch_length = (BATCH_HEADER_BYTES - dlog_core::batch::BATCH_LENGTH_END) as u32;
+            header.attributes.codec = dlog_core::Codec::Gzip;
+            header.attributes.control = true;
+            (header.last_offset_delta, header.record_count) = (count - 1, count);
+            // Stamping computes the CRC.
+            let bytes = dlog_core::batch::stamp_max_timestamp(&header.encode(), TimestampMs::NONE);
+            (BatchHeader::decode(&bytes).expect("whole"), bytes)
+        };
+        let gap = |from: u64, to: u64| {
+            let bases = (from..to).step_by(1 << 18);
+            Vec::from_iter(bases.map(|base| filler(base, (to - base).min(1 << 18) as u32)))
         };
         let mut file = BatchWriter::open(&path, Extent::empty(0)).expect("a new file");
         let all = [

@@ -21,8 +21,6 @@ impl Archive {
             Ok(defaults) if defaults.config.is_empty() && !path.exists() => {}
             Ok(defaults) => write_json(&path, &defaults.config)?,
             Err(error) => match error.downcast_ref().map(Error::code) {
-                // A version that had no defaults.
-                Some(ErrorCode::Unsupported) => {}
                 Some(ErrorCode::PermissionDenied) => {
                     out::note(
                         "left out, because this login has no role: the defaults of new topics",
@@ -74,8 +72,8 @@ pub async fn restore(client: &Client, saved: &Defaults, dry_run: bool) -> anyhow
     Ok(())
 }
 
-/// A smaller cluster, an older one or a lesser login can still take the records.
+/// A smaller cluster or a lesser login can still take the records.
 fn is_refusal(error: &Error) -> bool {
     error.reason() == Some(ErrorReason::InvalidSetting)
-        || matches!(error.code(), ErrorCode::Unsupported | ErrorCode::PermissionDenied)
+        || error.code() == ErrorCode::PermissionDenied
 }

@@ -5,14 +5,11 @@ use super::letters::LettersFile;
 use super::staging::staged;
 use super::{Archive, BadFile, TopicFile, read_json, write_json};
 use crate::backup::concurrent;
-use crate::queue_losses::dead_jobs;
 use anyhow::Context;
 use dlog_client::{Admin, Client, Cut, Error, ErrorCode, v1};
 use dlog_core::text::escape;
-use dlog_format::out;
-use dlog_format::records::seeking::finished_from;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(super) const FILE: &str = "groups.json";
 
@@ -98,11 +95,8 @@ async fn read_listed(
     client: &Client,
     is_wanted: impl Fn(&v1::GroupSummary) -> bool,
 ) -> anyhow::Result<Vec<GroupFile>> {
-    let listed = match client.admin().list_group_names(None).await {
-        // An older version without consumer groups.
-        Err(error) if error.code() == ErrorCode::Unsupported => Vec::new(),
-        listed => listed.context("can't list the consumer groups")?,
-    };
+    let listed = client.admin().list_group_names(None).await;
+    let listed = listed.context("can't list the consumer groups")?;
     let wanted = listed.into_iter().filter(is_wanted);
     let jobs = Vec::from_iter(wanted.map(|group| of_group(client.admin(), group)));
     Ok(concurrent::topics(jobs).await?.into_iter().flatten().collect())
@@ -141,10 +135,7 @@ async fn of_group(
         None => None,
         Some(definition) => match definition.await {
             Err(error)
-                if matches!(
-                    error.code(),
-                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
-                ) =>
+                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
             {
                 None
             }
@@ -190,8 +181,9 @@ async fn positions(admin: &Admin, group: &str) -> Result<Vec<CommittedOffset>, E
 /// A queue's starts, with its jobs.
 async fn starts(admin: &Admin, queue: &str) -> Result<Vec<CommittedOffset>, Error> {
     let mut starts = positions(admin, queue).await?;
+    // A queue that was deleted meanwhile has no starts either.
     let Some(mut all) = jobs::read(admin, queue).await? else {
-        return starts_alone(admin, queue).await;
+        return positions(admin, queue).await;
     };
     for at in &mut starts {
         let Some(jobs) = all.remove(&(at.topic.clone(), at.partition)) else { continue };
@@ -199,32 +191,6 @@ async fn starts(admin: &Admin, queue: &str) -> Result<Vec<CommittedOffset>, Erro
         at.finished = Some(jobs.finished());
         at.dead = jobs.dead();
         at.jobs = Some(jobs);
-    }
-    Ok(starts)
-}
-
-/// What a coordinator of version 0.8 can tell: the starts and the dead jobs.
-async fn starts_alone(admin: &Admin, queue: &str) -> Result<Vec<CommittedOffset>, Error> {
-    // A job that is retried or dies while the starts are read is in one of the two lists.
-    let mut dead = dead_jobs(admin, queue).await?;
-    let mut starts = positions(admin, queue).await?;
-    dead.extend(dead_jobs(admin, queue).await?);
-    // Only warnings need these, so a failure doesn't fail the backup.
-    let counts = admin.describe_queue(queue).await.map(|it| it.partitions).unwrap_or_default();
-    for at in &mut starts {
-        let is_here = |topic: &str, partition| topic == at.topic && partition == at.partition;
-        let own = dead.iter().filter(|jobs| is_here(&jobs.topic, jobs.partition));
-        let own = BTreeSet::from_iter(own.map(|jobs| [jobs.first, jobs.end]));
-        let counted = counts.iter().find(|it| is_here(&it.topic, it.partition));
-        at.finished = counted.map(|counted| finished_from(counted, at.offset));
-        at.dead = own.into_iter().collect();
-    }
-    if let count @ 1.. = starts.iter().filter_map(|at| at.finished).sum::<u64>() {
-        out::note(format!(
-            "warning: the coordinator of queue {} is older than version 0.9, so a restore of this \
-             backup redelivers up to {count} finished jobs",
-            escape(queue)
-        ));
     }
     Ok(starts)
 }

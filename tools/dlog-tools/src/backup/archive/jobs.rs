@@ -52,17 +52,14 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// `None` if the queue is gone, or its coordinator is older than version 0.9.
+/// `None` if the queue is gone.
 pub async fn read(admin: &Admin, queue: &str) -> Result<Option<JobFiles>, Error> {
     let mut all = JobFiles::new();
     let mut from = None;
     loop {
         let page = match admin.save_jobs(queue, from).await {
             Err(error)
-                if matches!(
-                    error.code(),
-                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
-                ) =>
+                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
             {
                 return Ok(None);
             }

@@ -51,10 +51,7 @@ impl LettersFile {
     pub async fn read(admin: &Admin, queue: &str) -> Result<LettersFile, Error> {
         let mut page = match admin.list_letters(queue, None).await {
             Err(error)
-                if matches!(
-                    error.code(),
-                    ErrorCode::UnknownGroup | ErrorCode::GroupInUse | ErrorCode::Unsupported
-                ) =>
+                if matches!(error.code(), ErrorCode::UnknownGroup | ErrorCode::GroupInUse) =>
             {
                 return Ok(LettersFile::default());
             }

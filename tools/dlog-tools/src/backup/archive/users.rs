@@ -5,8 +5,8 @@ use super::{Archive, BadFile, read_json, write_json};
 use crate::backup::selection;
 use crate::user::show::User;
 use anyhow::Context;
+use dlog_client::Client;
 use dlog_client::v1::{self, ChangeAccessRequest, DescribeAccessResponse, Quota};
-use dlog_client::{Client, ErrorCode};
 use dlog_core::grant::{EVERY_USER, Grant, Operation, Resource};
 use dlog_format::out;
 use serde::{Deserialize, Serialize};
@@ -96,8 +96,6 @@ async fn visible_users(
     listing: impl Future<Output = anyhow::Result<DescribeAccessResponse>>,
 ) -> anyhow::Result<UserVisibility> {
     match client.security().who_am_i().await {
-        // A version that had no users.
-        Err(error) if error.code() == ErrorCode::Unsupported => Ok(UserVisibility::NoLogin),
         Ok(own) if own.user.is_empty() => Ok(UserVisibility::NoLogin),
         Ok(own) if own.role != "admin" => Ok(UserVisibility::NoAdmin),
         _ => Ok(UserVisibility::All(listing.await?)),

@@ -174,7 +174,13 @@ impl Source {
                 .collect());
         }
         let shapes = topics::current(&self.client).await?;
-        let summaries = self.client.admin().list_topics().await.context("can't list the topics")?;
+        let summaries = self
+            .client
+            .admin()
+            .list_topics(Default::default())
+            .await
+            .context("can't list the topics")?
+            .topics;
         let summaries = BTreeMap::from_iter(summaries.into_iter().map(|topic| (topic.id, topic)));
         let mut descriptions =
             if wanted > DESCRIBED_MAX { self.descriptions().await? } else { BTreeMap::new() };
@@ -211,7 +217,7 @@ impl Source {
                 ..ListPartitionsRequest::default()
             };
             let page = admin
-                .page_of_partitions(None, request)
+                .list_partitions(None, request)
                 .await
                 .context("can't list the topics' settings")?;
             all.extend(page.topics.into_iter().map(|topic| (topic.id, topic)));

@@ -8,7 +8,7 @@ use crate::backup::replicas::{Retry, with_timeout};
 use crate::backup::selection;
 use crate::backup::topics::TopicShape;
 use anyhow::{Context, anyhow, bail};
-use dlog_client::{Client, Error, ErrorCode};
+use dlog_client::{Client, Error};
 use dlog_core::TopicId;
 use dlog_core::limits::COORDINATORS;
 use dlog_core::text::escape;
@@ -143,15 +143,10 @@ impl Survivor {
         Ok(SourceGroups { all, lacking: Some(lacking), missing })
     }
 
-    /// The queues in the node's replicas. One of version 0.4 has none.
+    /// The queues in the node's replicas.
     async fn queues(&self) -> anyhow::Result<BTreeMap<String, QueueFile>> {
         let call = |channel, request| async move {
-            match services::queues_client(channel).list_local(request).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Ok(Response::new(Default::default()))
-                }
-                answer => answer,
-            }
+            services::queues_client(channel).list_local(request).await
         };
         let mut all = BTreeMap::new();
         for coordinator in 0..COORDINATORS {
@@ -236,14 +231,8 @@ impl Survivor {
         &self,
         request: v1::SalvageRequest,
     ) -> anyhow::Result<v1::SalvageResponse> {
-        let is_optional = !request.with_unconfirmed;
         let call = |channel, request| async move {
-            match services::replicas_client(channel).salvage(request).await {
-                Err(status) if is_optional && status.code() == tonic::Code::Unimplemented => {
-                    Ok(Response::new(Default::default()))
-                }
-                answer => answer,
-            }
+            services::replicas_client(channel).salvage(request).await
         };
         self.ask("files", request, call).await
     }
@@ -256,16 +245,8 @@ impl Survivor {
         call: impl Fn(Channel, Request<M>) -> F,
     ) -> anyhow::Result<T> {
         let name = &self.name;
-        self.call(message, call).await.map_err(|error| {
-            if error.code() == ErrorCode::Unsupported {
-                anyhow!(
-                    "node {name} runs an older version; start it with this one, on the same data \
-                     directory"
-                )
-            } else {
-                anyhow!("can't read the {what} of {name}: {error}")
-            }
-        })
+        let answer = self.call(message, call).await;
+        answer.map_err(|error| anyhow!("can't read the {what} of {name}: {error}"))
     }
 
     async fn call<M: Clone, T, F: Future<Output = Result<Response<T>, Status>>>(
@@ -282,7 +263,6 @@ impl Survivor {
             .await
             {
                 Ok(answer) => return Ok(answer.into_inner()),
-                Err(error) if error.code() == ErrorCode::Unsupported => return Err(error),
                 Err(error) => retry.wait(error).await?,
             }
         }

@@ -18,19 +18,6 @@ use jiff::Timestamp;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// The restore of version 0.2 sets every setting in a backup, so it needs the defaults of these,
-/// and its nodes refuse all others.
-const SETTINGS_OF_0_2: [&str; 8] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.batch.bytes",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-    "segment.bytes",
-    "timestamp.type",
-];
-
 /// Saves topics from one source into one directory.
 pub struct TopicBackup<'a> {
     pub source: &'a Source,
@@ -208,9 +195,7 @@ impl TopicBackup<'_> {
             log_starts: Vec::new(),
             ..known.cloned().unwrap_or_default()
         };
-        topic.config.retain(|key, _| {
-            !topic.config_defaults.contains(key) || SETTINGS_OF_0_2.contains(&key.as_str())
-        });
+        topic.config.retain(|key, _| !topic.config_defaults.contains(key));
         // A restored topic is no mirror.
         topic.config.retain(|key, _| !copy::SETTINGS.contains(&key.as_str()));
         let added = topic.partitions.len() as u32..found.shape.partitions;

@@ -1,6 +1,6 @@
 //! Gives a queue the jobs of a backup.
 
-use super::committed_offsets::{Move, Outcome, restored};
+use super::committed_offsets::{Outcome, restored};
 use super::plan::{Plans, TopicPlan};
 use crate::backup::archive::groups::{CommittedOffset, GroupFile};
 use crate::backup::archive::jobs::JobsFile;
@@ -9,7 +9,7 @@ use dlog_client::v1::{DeadJobsChange, JobRange};
 use dlog_client::{Client, ErrorCode};
 use dlog_core::text::escape;
 use dlog_format::out;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A queue's saved starts, in the topics that are restored.
 pub struct Starts<'a> {
@@ -18,8 +18,6 @@ pub struct Starts<'a> {
     /// The jobs that are dead, and have letters.
     lettered: Vec<&'a Offsets>,
     all: Vec<(&'a TopicPlan, &'a CommittedOffset)>,
-    /// Those that the cluster's queue has reached by itself.
-    reached: BTreeSet<(&'a str, u32)>,
     /// Its first offset that was never handed out, where it has one.
     own_next: BTreeMap<(&'a str, u32), u64>,
 }
@@ -37,7 +35,6 @@ impl<'a> Starts<'a> {
             queue: &group.group,
             lettered: remembered.map(|[_, jobs]| jobs).collect(),
             all,
-            reached: BTreeSet::new(),
             own_next: BTreeMap::new(),
         }
     }
@@ -59,7 +56,6 @@ impl<'a> Starts<'a> {
             let is_empty = !plan.is_done() && plan.is_empty();
             let (Some(own), false) = (own(plan, at), is_empty) else { continue };
             if restored(plan, at).is_none_or(|start| start.offset <= own.next.0) {
-                self.reached.insert((&at.topic, at.partition));
                 let dead = at.dead.iter().map(|[first, end]| end - first).sum::<u64>();
                 if plan.is_done() && dead > own.jobs.dead {
                     left_dead += dead;
@@ -105,32 +101,11 @@ impl<'a> Starts<'a> {
         Ok(if count > 0 { Outcome::Moved } else { Outcome::Unchanged })
     }
 
-    /// Below level 10, a queue without workers takes the starts, and the dead jobs before them.
-    pub async fn restore_starts(&self) -> anyhow::Result<Outcome> {
-        let ahead = || {
-            self.all
-                .iter()
-                .filter(|(_, at)| !self.reached.contains(&(at.topic.as_str(), at.partition)))
-        };
-        let admin = self.client.admin();
-        let starts = ahead().filter_map(|(plan, at)| restored(plan, at)).collect();
-        let found = Move::find(admin.clone(), self.queue.to_owned(), starts).await?;
-        let outcome = found.make(admin).await?;
-        self.restore_dead(ahead().copied().collect()).await.map(|()| outcome)
-    }
-
     /// Adds the dead jobs before the starts that a mirror has set.
     pub async fn restore_all_dead(&self) -> anyhow::Result<()> {
-        self.restore_dead(self.all.clone()).await
-    }
-
-    async fn restore_dead(
-        &self,
-        starts: Vec<(&TopicPlan, &CommittedOffset)>,
-    ) -> anyhow::Result<()> {
         let admin = self.client.admin();
         let mut dead = Vec::new();
-        for (plan, at) in starts.into_iter().filter(|(_, at)| !at.dead.is_empty()) {
+        for (plan, at) in self.all.iter().filter(|(_, at)| !at.dead.is_empty()) {
             let topic_id = admin.topic_id(&plan.name).await?.0;
             let partition = at.partition;
             let jobs = restored_jobs(plan, at).unwrap_or_default();
@@ -144,9 +119,7 @@ impl<'a> Starts<'a> {
             dead.extend(jobs.dead().into_iter().map(range));
         }
         match admin.change_dead_jobs(self.queue, DeadJobsChange::Restore, &dead).await {
-            Err(error)
-                if matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) =>
-            {
+            Err(error) if error.code() == ErrorCode::GroupInUse => {
                 let name = escape(self.queue);
                 out::note(format!(
                     "warning: the dead jobs of queue {name} were not restored: {error}"

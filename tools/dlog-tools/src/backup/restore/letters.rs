@@ -28,9 +28,7 @@ pub async fn restore(
     match admin.list_letters(queue, None).await {
         Ok(known) if !known.has_history => add(admin, queue, file, plans, has_existed).await,
         Ok(_) => update(admin, queue, file, plans).await,
-        Err(error) if matches!(error.code(), ErrorCode::Unsupported | ErrorCode::GroupInUse) => {
-            Ok(())
-        }
+        Err(error) if error.code() == ErrorCode::GroupInUse => Ok(()),
         Err(error) => Err(error.into()),
     }
 }

@@ -8,11 +8,11 @@ use crate::backup::archive::tails::Files;
 use crate::backup::archive::{Archive, TopicFile};
 use crate::backup::concurrent;
 use crate::backup::replicas::Replicas;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use dlog_client::v1::PartitionOffsets;
-use dlog_client::{Client, ErrorCode, NewTopic, OffsetsQuery, Stage};
+use dlog_client::{Client, NewTopic, OffsetsQuery};
 use dlog_core::TopicId;
-use dlog_core::copy::{SOURCE, active_source};
+use dlog_core::copy::active_source;
 use dlog_core::recovery_gaps::GAP_MIN;
 use dlog_core::table::PARTITIONER;
 use dlog_core::text::command;
@@ -99,9 +99,6 @@ impl Planner {
             checked.with_context(|| format!("can't create topic {name}"))?;
         }
         tokio::task::block_in_place(|| count_records(&mut plan))?;
-        if !plan.is_done() {
-            self.check_level(&plan).await?;
-        }
         if plan.new_partitions > 0 {
             let checked = admin.add_partitions(&name, plan.partitions.len() as u32, true).await;
             checked.with_context(|| format!("can't add partitions to topic {name}"))?;
@@ -132,22 +129,6 @@ impl Planner {
             topic,
             ..TopicPlan::default()
         }
-    }
-
-    /// A mirror needs the same level, and a login without a role can't ask for that.
-    async fn check_level(&self, plan: &TopicPlan) -> anyhow::Result<()> {
-        let config = [(SOURCE.to_owned(), "-".to_owned())].into();
-        let mirror = NewTopic { dry_run: true, config, ..plan.new_topic() };
-        // The service checks only the setting. Old nodes, which don't know it, send no reason.
-        let is_too_old = |error: dlog_client::Error| {
-            error.stage() == Stage::Service
-                && matches!(error.code(), ErrorCode::InvalidArgument | ErrorCode::Unsupported)
-        };
-        ensure!(
-            !self.client.admin().create_topic(mirror).await.is_err_and(is_too_old),
-            "a restore needs version 0.4 on all nodes; then run `dlog cluster finish-upgrade`"
-        );
-        Ok(())
     }
 
     /// Notes what the cluster's topic has. Returns why it can't be continued, if so.

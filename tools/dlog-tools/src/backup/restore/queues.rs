@@ -5,7 +5,7 @@ use super::committed_offsets::Outcome;
 use super::jobs::Starts;
 use super::plan::{Plans, TopicPlan};
 use crate::backup::archive::groups::{GroupFile, QueueFile};
-use anyhow::{Context, bail};
+use anyhow::Context;
 use dlog_client::v1::{ConfigureQueueRequest, QueueDefinition};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::queue::Settings;
@@ -25,8 +25,6 @@ pub struct QueuePlan<'a> {
     existing: Option<QueueDefinition>,
     /// The restored topics, but for copies of its own that must not join it.
     plans: Plans<'a>,
-    /// Whether the cluster can take more of its jobs than the start.
-    takes_jobs: bool,
 }
 
 /// Plans the queues that have jobs or letters in these topics. It fails if one of them would run
@@ -75,7 +73,7 @@ pub fn has_letters(groups: &[GroupFile], plan: &TopicPlan) -> bool {
 
 fn parse(own: &Texts) -> Option<Settings> {
     let mut own = own.clone();
-    own.retain(|name, _| settings::SCHEDULING.contains(&name.as_str()));
+    own.retain(|name, _| [settings::ORDERED, settings::DELAY_MAX].contains(&name.as_str()));
     Settings::parse(&own).ok()
 }
 
@@ -94,11 +92,6 @@ impl<'a> QueuePlan<'a> {
             }
             found => Some(found?),
         };
-        let takes_jobs = match admin.restore_jobs(&group.group, &[]).await {
-            Err(error) if error.code() == ErrorCode::Unsupported => false,
-            Err(error) => return Err(error),
-            Ok(_) => true,
-        };
         // The workers of a queue that exists would do the jobs of a copy again.
         let mut plans = plans.clone();
         plans.retain(|name, plan| {
@@ -108,7 +101,7 @@ impl<'a> QueuePlan<'a> {
             };
             !is_copy || existing.as_ref().is_none_or(joins)
         });
-        Ok(QueuePlan { group, saved, existing, plans, takes_jobs })
+        Ok(QueuePlan { group, saved, existing, plans })
     }
 
     fn name(&self) -> &'a str {
@@ -199,16 +192,13 @@ impl<'a> QueuePlan<'a> {
     fn warn_of_finished_jobs(&self) {
         let gains = |topic: &str| self.plans.get(topic).is_some_and(|plan| self.gains(plan));
         let starts = self.group.positions.iter().filter(|at| gains(&at.topic));
-        let alone = starts.filter(|at| at.jobs.is_none() || !self.takes_jobs);
+        let alone = starts.filter(|at| at.jobs.is_none());
         let name = escape(self.name());
-        let cure = if self.takes_jobs { "" } else { "; a cluster of version 0.9 wouldn't" };
-        let has_jobs = self.group.positions.iter().any(|at| at.jobs.is_some());
         match alone.map(|at| at.finished).sum() {
             Some(0) => {}
             Some(count) => out::note(format!(
                 "warning: queue {name} will redeliver up to {count} finished jobs, which follow an \
-                 unfinished one{}",
-                if has_jobs { cure } else { "" }
+                 unfinished one"
             )),
             None => out::note(format!(
                 "warning: queue {name} will redeliver the finished jobs that follow an unfinished \
@@ -246,19 +236,7 @@ impl<'a> QueuePlan<'a> {
                 made => made?,
             }
         }
-        let outcome = if self.takes_jobs {
-            starts.restore_jobs().await?
-        } else {
-            starts.restore_starts().await?
-        };
-        if outcome == Outcome::InUse && self.topics().any(|plan| !plan.is_done()) {
-            bail!(
-                "queue {} has locked jobs or members, so its start can't be set, and its workers \
-                 would repeat finished jobs\n\
-                 next: stop its workers, and run the same command again",
-                escape(self.name())
-            );
-        }
+        let outcome = starts.restore_jobs().await?;
         let has_existed = self.existing.is_some();
         super::letters::restore(&admin, self.name(), &self.saved.letters, &self.plans, has_existed)
             .await?;

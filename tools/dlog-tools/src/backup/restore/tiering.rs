@@ -54,10 +54,7 @@ fn meanwhile(mut own: BTreeMap<String, String>) -> BTreeMap<String, String> {
 }
 
 fn is_refusal(error: &Error) -> bool {
-    matches!(
-        error.code(),
-        ErrorCode::Unsupported | ErrorCode::InvalidArgument | ErrorCode::UnsafeRefused
-    )
+    matches!(error.code(), ErrorCode::InvalidArgument | ErrorCode::UnsafeRefused)
 }
 
 #[cfg(test)]

@@ -48,8 +48,8 @@ impl Bundle {
         let (health, status, topics, groups, answers) = tokio::join!(
             admin.health(),
             admin.status(),
-            admin.list_partitions(None),
-            admin.list_groups(),
+            admin.list_partitions(None, Default::default()),
+            admin.list_groups(Default::default()),
             ask_all(client, &nodes, timeout),
         );
         let mut bundle = Bundle::default();
@@ -58,7 +58,7 @@ impl Bundle {
         bundle.try_add("status.json", status.map(|status| show::cluster::status_json(&status)));
         bundle.try_add(
             "topics.json",
-            topics.map(|topics| topics.iter().map(show::topic::describe_json).collect()),
+            topics.map(|listed| listed.topics.iter().map(show::topic::describe_json).collect()),
         );
         bundle.try_add("groups.json", groups.map(|groups| show::group::list_json(&groups)));
         for (node, answers) in answers? {
@@ -113,7 +113,7 @@ async fn ask_all(
             let admin = client.admin();
             let (diagnosis, statistics) = tokio::join!(
                 tokio::time::timeout(timeout, diagnose(&client, &node)),
-                admin.node_stats(&node.name)
+                admin.node_stats(&node.name, Default::default())
             );
             let late =
                 |_| Err(anyhow!("{} gave no answer within {timeout:?}", node.client_address));
@@ -133,10 +133,6 @@ async fn diagnose(client: &Client, node: &v1::Node) -> anyhow::Result<DiagnoseRe
         services::cluster_client(client.direct().connect(&node.client_address).await?);
     match service.diagnose(client.direct().request(DiagnoseRequest {})).await {
         Ok(answer) => Ok(answer.into_inner()),
-        Err(failure) if failure.code() == tonic::Code::Unimplemented => Err(anyhow!(
-            "the node's version is too old to send them; add its /metrics and its configuration by \
-             hand"
-        )),
         Err(failure) => Err(Error::from(status::from_status(&failure)).into()),
     }
 }

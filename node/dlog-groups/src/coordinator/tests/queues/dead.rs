@@ -5,9 +5,7 @@ use crate::queue::{DeadChange, JobState};
 
 impl World {
     fn keeping_dead() -> World {
-        let mut world = World::with_queue(&[(MAX_LOCKED, "10000")]);
-        world.coordinator.allow_dead_jobs();
-        world
+        World::with_queue(&[(MAX_LOCKED, "10000")])
     }
 
     /// All pages.

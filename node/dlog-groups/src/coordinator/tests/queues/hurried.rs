@@ -15,13 +15,12 @@ fn take_all(world: &mut World) -> [Vec<u64>; 2] {
 
 #[test]
 fn the_mark_stays_with_its_job_alone_until_that_is_finished() {
-    let mut world =
-        World::with_large_queue(&[(DELAY_MAX, "3600000"), (LOCK, "1000"), (DELIVERIES, "9")]);
+    let mut world = World::with_queue(&[(DELAY_MAX, "3600000"), (LOCK, "1000"), (DELIVERIES, "9")]);
     take_all(&mut world);
     assert_eq!(world.hurry(0..3), 0, "they are locked");
     world.withhold(0..3, 3_600_000);
     assert_eq!(world.hurry(1..2), 1);
-    world.fail_over_at_level_10();
+    world.fail_over();
     assert_eq!(take_all(&mut world), [vec![1], vec![]]);
     world.exchange(settle(1, 1..2, Verdict::Release));
     assert_eq!(take_all(&mut world), [vec![1], vec![]], "after a release");
@@ -32,7 +31,7 @@ fn the_mark_stays_with_its_job_alone_until_that_is_finished() {
     world.pass(3_600_000);
     assert_eq!(take_all(&mut world), [vec![], vec![0, 2]]);
     world.exchange(settle(1, 0..3, Verdict::Reject));
-    world.fail_over_at_level_10();
+    world.fail_over();
     let retry =
         Asked::ChangeDead { queue: "q".into(), change: DeadChange::Retry, spans: vec![span(0..3)] };
     assert_eq!(world.tell(retry), Ok(Told::Changed(3)));
@@ -42,28 +41,23 @@ fn the_mark_stays_with_its_job_alone_until_that_is_finished() {
 }
 
 #[test]
-fn the_reason_of_the_last_release_is_stored_from_level_10_on() {
-    for is_upgraded in [false, true] {
-        let mut world = World::with_queue(&[(RETRY_DELAY, "1000")]);
-        for reason in ["first", "second"] {
-            if is_upgraded {
-                world.coordinator.allow_large_queues();
-            }
-            world.pass(10_000);
-            take_all(&mut world);
-            let mut release = settle(1, 0..1, Verdict::Release);
-            release.settlements[0].reason = reason.to_owned();
-            world.exchange(release);
-            world.fail_over();
-            let first = world.progress().first_delayed.expect("it waits");
-            assert_eq!(first.reason.as_deref(), is_upgraded.then_some(reason));
-        }
+fn the_reason_of_the_last_release_is_stored() {
+    let mut world = World::with_queue(&[(RETRY_DELAY, "1000")]);
+    for reason in ["first", "second"] {
+        world.pass(10_000);
+        take_all(&mut world);
+        let mut release = settle(1, 0..1, Verdict::Release);
+        release.settlements[0].reason = reason.to_owned();
+        world.exchange(release);
+        world.fail_over();
+        let first = world.progress().first_delayed.expect("it waits");
+        assert_eq!(first.reason.as_deref(), Some(reason));
     }
 }
 
 #[test]
 fn a_paused_queue_takes_verdicts_and_hands_out_nothing() {
-    let mut world = World::with_large_queue(&[]);
+    let mut world = World::with_queue(&[]);
     world.exchange(take(1, 2, 0..3));
     world.tell(Asked::Configure(configure(true, &[(PAUSED, "true")]))).expect("it is altered");
     assert_eq!(world.exchange(settle(1, 0..1, Verdict::Accept)).refused, []);

@@ -66,14 +66,7 @@ impl World {
     }
 
     fn with_letters(remembers: &str) -> World {
-        let mut world = World::with_queue(&[
-            (DEAD_LETTER, "failed"),
-            (REMEMBERS, remembers),
-            (MAX_LOCKED, "10000"),
-        ]);
-        world.coordinator.allow_dead_jobs();
-        world.coordinator.allow_letters();
-        world
+        World::with_queue(&[(DEAD_LETTER, "failed"), (REMEMBERS, remembers), (MAX_LOCKED, "10000")])
     }
 
     /// Rejects jobs, and returns the result that puts their letters at this offset.
@@ -273,17 +266,6 @@ fn a_letter_that_was_read_before_its_job_was_remembered_is_not_sent() {
 }
 
 #[test]
-fn a_coordinator_that_has_not_heard_of_the_upgrade_skips_no_letter() {
-    let mut world = World::with_letters("true");
-    world.exchange(take(1, 2, 0..2));
-    world.bury_at(0..1, 0);
-    world.fail_over();
-    world.coordinator.allow_dead_jobs();
-    world.bury_at(1..2, 1);
-    assert_eq!(world.waiting(), (vec![(0..1, Some(0)), (1..2, Some(1))], 2));
-}
-
-#[test]
 fn no_prefix_of_a_step_loses_a_counted_letter_without_a_warning() {
     let mut world = World::with_letters("true");
     world.exchange(take(1, 1, 0..1));
@@ -292,7 +274,6 @@ fn no_prefix_of_a_step_loses_a_counted_letter_without_a_warning() {
     for asked in [count(0..8, &own), count(8..20, &own), change(LetterChange::Expire, 0..8)] {
         let is_count = matches!(asked, Asked::CountLetters { .. });
         for mut next in world.after_each_prefix(asked) {
-            next.coordinator.allow_dead_jobs();
             next.tell(count(0..20, &own)).expect("it has room");
             let known = next.counted() + next.letter_status().dropped.count;
             assert!(known == 8 || (known > 8 && !is_count), "{:?}", next.waiting());

@@ -49,7 +49,6 @@ fn a_dying_a_dead_and_a_discarded_job_free_it() {
 #[test]
 fn jobs_from_before_the_setting_and_retried_dead_ones_come_by_their_offsets() {
     let mut world = World::with_queue(&[]);
-    world.coordinator.allow_dead_jobs();
     world.exchange(take(1, 4, 0..9));
     world.tell(Asked::Configure(configure(true, &[(ORDERED, "true")]))).expect("it is altered");
     world.exchange(settle(1, 0..1, Verdict::Reject));

@@ -21,7 +21,7 @@ fn restore(ranges: &[Saved]) -> Asked {
 
 /// Job 0 is locked, 1 accepted, 2 released, 3 dead, 4 hurried, 5 scheduled, 6 accepted, and 7 new.
 fn saved_of_each_state() -> Vec<Saved> {
-    let mut world = World::with_large_queue(SETTINGS);
+    let mut world = World::with_queue(SETTINGS);
     world.exchange(take(1, 7, 0..8));
     for (offset, verdict) in
         [(1, Verdict::Accept), (2, Verdict::Release), (3, Verdict::Reject), (6, Verdict::Accept)]
@@ -47,7 +47,7 @@ fn finish_due(world: &mut World) -> Vec<(u64, u32, bool)> {
 #[test]
 fn a_restore_that_is_cut_off_anywhere_and_repeated_is_exact() {
     let saved = saved_of_each_state();
-    let mut first = World::with_large_queue(SETTINGS);
+    let mut first = World::with_queue(SETTINGS);
     first.progress();
     let mut outcome = Outcome::default();
     let request = Request::Queue(Box::new(restore(&saved)));
@@ -63,7 +63,7 @@ fn a_restore_that_is_cut_off_anywhere_and_repeated_is_exact() {
     for change in outcome.changes {
         first.keep(Outcome { changes: vec![change], ..Outcome::default() });
         let mut world = World { state: Map(first.state.0.clone()), ..World::new() };
-        world.fail_over_at_level_10();
+        world.fail_over();
         world.tell(restore(&saved)).expect("it has room");
         assert_eq!(finish_due(&mut world), [(0, 2, false), (4, 1, true), (7, 1, false)]);
         assert_eq!(world.tell(restore(&saved)), Ok(Told::Changed(0)), "it has come further");
@@ -80,7 +80,7 @@ fn a_restore_that_is_cut_off_anywhere_and_repeated_is_exact() {
 
 #[test]
 fn a_job_that_changes_between_two_pages_is_on_one_of_them() {
-    let mut world = World::with_large_queue(SETTINGS);
+    let mut world = World::with_queue(SETTINGS);
     let end = 2 * SAVED_RANGES_MAX as u64 + 6;
     world.exchange(take(1, end as u32, 0..end));
     for offset in (1..end).step_by(2) {
@@ -110,18 +110,18 @@ fn a_later_backup_corrects_an_earlier_one_until_a_worker_comes() {
         range(6..7, SavedState::Finished),
         range(7..7, SavedState::New),
     ];
-    let mut world = World::with_large_queue(SETTINGS);
+    let mut world = World::with_queue(SETTINGS);
     world.tell(restore(&saved_of_each_state())).expect("it has room");
     // A restore does this for a job whose letter it lacks.
     let change = crate::queue::DeadChange::Restore;
     let without_letter = Asked::ChangeDead { queue: "q".into(), change, spans: vec![span(3..4)] };
     world.tell(without_letter).expect("the queue exists");
-    world.fail_over_at_level_10();
+    world.fail_over();
     assert_eq!(
         [(); 2].map(|()| world.tell(restore(&later))),
         [4, 0].map(|it| Ok(Told::Changed(it)))
     );
-    world.fail_over_at_level_10();
+    world.fail_over();
     assert_eq!(finish_due(&mut world), [(3, 1, false), (5, 1, false), (7, 1, false)]);
     assert_eq!(world.tell(restore(&later)), Ok(Told::Changed(0)));
     let progress = world.progress();
@@ -130,7 +130,7 @@ fn a_later_backup_corrects_an_earlier_one_until_a_worker_comes() {
 
 #[test]
 fn jobs_that_a_later_backup_has_finished_are_so_also_after_a_worker_came() {
-    let mut world = World::with_large_queue(SETTINGS);
+    let mut world = World::with_queue(SETTINGS);
     world.exchange(take(1, 3, 0..4));
     world.exchange(settle(1, 0..1, Verdict::Release));
     let done =
@@ -139,7 +139,7 @@ fn jobs_that_a_later_backup_has_finished_are_so_also_after_a_worker_came() {
         [(); 2].map(|()| world.tell(restore(&done))),
         [1, 0].map(|it| Ok(Told::Changed(it)))
     );
-    world.fail_over_at_level_10();
+    world.fail_over();
     world.pass(120_000);
     let left = finish_due(&mut world).into_iter().map(|(offset, ..)| offset);
     assert!(left.eq(2..8));
