@@ -25,18 +25,12 @@ pub struct Password(Arc<str>);
 
 impl Password {
     pub fn new(user: &str, password: &str) -> Password {
-        let hex = |text: &str| String::from_iter(text.bytes().map(|byte| format!("{byte:02x}")));
-        Password(format!("{PASSWORD_PREFIX}{}:{}", hex(user), hex(password)).into())
+        Password(format!("{PASSWORD_PREFIX}{}:{}", hex::encode(user), hex::encode(password)).into())
     }
 
     /// The user and the password. `None` if either is no text.
     pub fn reveal(&self) -> Option<(String, String)> {
-        let text = |hex: &str| {
-            let bytes = (0..hex.len())
-                .step_by(2)
-                .map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
-            String::from_utf8(bytes.collect::<Option<_>>()?).ok()
-        };
+        let text = |digits| String::from_utf8(hex::decode(digits).ok()?).ok();
         let (user, password) = self.0.strip_prefix(PASSWORD_PREFIX)?.split_once(':')?;
         text(user).zip(text(password))
     }

@@ -63,7 +63,7 @@ impl ClusterId {
 
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -82,15 +82,8 @@ impl FromStr for ClusterId {
     type Err = NotAClusterId;
 
     fn from_str(text: &str) -> Result<ClusterId, NotAClusterId> {
-        if text.len() != 2 * CLUSTER_ID_BYTES || !text.bytes().all(|byte| byte.is_ascii_hexdigit())
-        {
-            return Err(NotAClusterId);
-        }
         let mut id = [0; CLUSTER_ID_BYTES];
-        for (byte, digits) in id.iter_mut().zip(text.as_bytes().chunks(2)) {
-            let digits = std::str::from_utf8(digits).map_err(|_| NotAClusterId)?;
-            *byte = u8::from_str_radix(digits, 16).map_err(|_| NotAClusterId)?;
-        }
+        hex::decode_to_slice(text, &mut id).map_err(|_| NotAClusterId)?;
         Ok(ClusterId(id))
     }
 }

@@ -2,6 +2,7 @@
 
 use dlog_core::limits::MIB;
 use dlog_core::units::show_bytes;
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -22,9 +23,9 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
 /// As [`read`], for text.
 ///
 /// # Errors
-/// Also if it isn't UTF-8.
+/// Also as [`decode`].
 pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
-    io::read_to_string(&read(path)?[..])
+    Ok(decode(&read(path)?)?.into_owned())
 }
 
 /// Reads input that lists topics, users, lines or statements.
@@ -38,9 +39,23 @@ pub fn read_list(input: impl Read) -> io::Result<Vec<u8>> {
 /// As [`read_list`], for text.
 ///
 /// # Errors
-/// Also if it isn't UTF-8.
+/// Also as [`decode`].
 pub fn read_list_to_string(input: impl Read) -> io::Result<String> {
-    io::read_to_string(&read_list(input)?[..])
+    Ok(decode(&read_list(input)?)?.into_owned())
+}
+
+/// The text of settings or a secret: UTF-8, or what a byte-order mark names, without that mark.
+///
+/// # Errors
+/// If it is malformed.
+pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
+    match encoding_rs::UTF_8.decode(bytes) {
+        (text, _, false) => Ok(text),
+        (_, encoding, true) => {
+            let text = format!("it is no text in {}", encoding.name());
+            Err(io::Error::new(io::ErrorKind::InvalidData, text))
+        }
+    }
 }
 
 fn read_within(input: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
@@ -50,4 +65,21 @@ fn read_within(input: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_names_the_encoding_and_nothing_is_guessed() {
+        for marked in
+            [&b"\xc3\xa9"[..], b"\xef\xbb\xbf\xc3\xa9", b"\xff\xfe\xe9\0", b"\xfe\xff\0\xe9"]
+        {
+            assert_eq!(decode(marked).expect("text"), "é");
+        }
+        for malformed in [&b"\xe9"[..], b"\xff\xfe\xe9"] {
+            assert!(decode(malformed).is_err());
+        }
+    }
 }

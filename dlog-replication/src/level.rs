@@ -68,7 +68,7 @@ impl CommandBody {
             CommandBody::ChangeAccess(change) if change.names_certificate_users() => {
                 LEVEL_OF_CERTIFICATE_USERS
             }
-            // An operator may alter a topic before the migration, when a member may run version 0.2.
+            // A topic may be altered before the migration, when a member may run version 0.2.
             CommandBody::AlterTopic(alter)
                 if alter.settings.as_ref().is_some_and(TopicSettings::has_texts)
                     || alter.defaults.len() + alter.inherited.len() > 0 =>

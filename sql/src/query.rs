@@ -33,8 +33,7 @@ pub async fn run(args: QueryArgs) -> anyhow::Result<Exit> {
         ),
         query => query.clone(),
     };
-    let statements =
-        text.as_deref().map(|text| script::split(text.trim_start_matches('\u{feff}')).statements);
+    let statements = text.as_deref().map(|text| script::split(text).statements);
     check_usage(&args, statements.as_deref())?;
     let decryption = args.decrypt.read()?;
     let decoding = Decoding::of(&args.decode, args.client.timeout())?;

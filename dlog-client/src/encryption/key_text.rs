@@ -95,12 +95,8 @@ impl Kind {
 }
 
 /// The words of a key file with their line numbers; at least one.
-pub(super) fn words(file: &[u8]) -> Result<Vec<(usize, &str)>, String> {
-    if file.starts_with(&[0xff, 0xfe]) || file.starts_with(&[0xfe, 0xff]) {
-        return Err("the text has the byte-order mark of UTF-16; save it as UTF-8".to_owned());
-    }
-    let text = std::str::from_utf8(file).map_err(|_| "this is no key file, which is UTF-8 text")?;
-    let lines = (1..).zip(text.strip_prefix('\u{feff}').unwrap_or(text).lines().map(str::trim));
+pub(super) fn words(text: &str) -> Result<Vec<(usize, &str)>, String> {
+    let lines = (1..).zip(text.lines().map(str::trim));
     let words: Vec<_> =
         lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).collect();
     if words.is_empty() {

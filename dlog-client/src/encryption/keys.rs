@@ -78,7 +78,9 @@ impl PrivateKey {
     /// # Errors
     /// `invalid_argument` unless it has exactly one intact private key.
     pub fn parse(file: &[u8]) -> Result<PrivateKey, Error> {
-        let words = key_text::words(file).map_err(invalid)?;
+        let text = dlog_protocol::files::decode(file)
+            .map_err(|error| invalid(format!("this is no key file: {error}")))?;
+        let words = key_text::words(&text).map_err(invalid)?;
         let halves = decode_line(Kind::Private, words[0])?;
         if let Some((line, _)) = words.get(1) {
             return Err(invalid(format!(
@@ -128,7 +130,9 @@ impl PublicKey {
     /// # Errors
     /// `invalid_argument` if a line is no intact public key, or there is none.
     pub fn parse_all(file: &[u8]) -> Result<Vec<PublicKey>, Error> {
-        let words = key_text::words(file).map_err(invalid)?;
+        let text = dlog_protocol::files::decode(file)
+            .map_err(|error| invalid(format!("this is no key file: {error}")))?;
+        let words = key_text::words(&text).map_err(invalid)?;
         words.into_iter().map(|line| Ok(PublicKey(*decode_line(Kind::Public, line)?))).collect()
     }
 

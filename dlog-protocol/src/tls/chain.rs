@@ -101,11 +101,8 @@ impl FromStr for Fingerprint {
 
     /// Reads 64 hex digits, with or without colons.
     fn from_str(text: &str) -> Result<Fingerprint, TlsError> {
-        let digits: Option<Vec<u32>> =
-            text.chars().filter(|c| *c != ':').map(|c| c.to_digit(16)).collect();
-        let digits = digits.filter(|digits| digits.len() == 64);
-        let digits = digits
-            .ok_or_else(|| TlsError::new("the fingerprint", "it doesn't have 64 hex digits"))?;
-        Ok(Fingerprint(std::array::from_fn(|at| (digits[2 * at] * 16 + digits[2 * at + 1]) as u8)))
+        hex::FromHex::from_hex(text.replace(':', ""))
+            .map(Fingerprint)
+            .map_err(|_| TlsError::new("the fingerprint", "it doesn't have 64 hex digits"))
     }
 }

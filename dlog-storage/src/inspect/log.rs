@@ -76,7 +76,7 @@ pub struct LogReport {
 impl LogReport {
     /// The digest as hexadecimal text.
     pub fn digest_hex(&self) -> String {
-        self.digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.digest)
     }
 }
 

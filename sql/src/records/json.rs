@@ -18,9 +18,7 @@ const ID_DIGITS: u8 = 20;
 pub fn key(bytes: &[u8]) -> Cow<'_, str> {
     match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') && !text.starts_with("\\x") => text.into(),
-        _ => {
-            bytes.iter().fold(String::from("\\x"), |hex, byte| hex + &format!("{byte:02x}")).into()
-        }
+        _ => format!("\\x{}", hex::encode(bytes)).into(),
     }
 }
 

@@ -91,7 +91,10 @@ impl Source {
 
     /// The topics that the user sees, sorted.
     pub async fn topic_names(&self) -> Result<Vec<String>> {
-        let topics = self.call(async |client| client.admin().list_topics(Default::default()).await).await?.topics;
+        let topics = self
+            .call(async |client| client.admin().list_topics(Default::default()).await)
+            .await?
+            .topics;
         let mut names = Vec::from_iter(topics.into_iter().map(|topic| topic.name));
         names.sort_unstable();
         Ok(names)

@@ -23,9 +23,8 @@ SIGN = "-CA own/ca.crt -CAkey own-ca.key -out bad/tls.crt"
 MISTAKES = {
     "openssl pkey -in own/tls.key -aes128 -passout pass:secret -out bad/tls.key": "the key: it has a passphrase",
     "openssl ec -in own/tls.key -aes128 -passout pass:secret -out bad/tls.key": "the key: it has a passphrase",
-    "openssl x509 -in own/tls.crt -outform der -out bad/tls.crt": "the certificate: it is binary",
-    "openssl pkey -in own/tls.key -outform der -out bad/tls.key": "the key: it is binary",
-    "iconv -t utf-16 own/ca.crt >bad/ca.crt": "the CA's certificate: it is in UTF-16",
+    "openssl x509 -in own/tls.crt -outform der -out bad/tls.crt": "converts a binary file",
+    "openssl pkey -in own/tls.key -outform der -out bad/tls.key": "converts a binary file",
     "head -n 3 own/tls.crt >bad/tls.crt": "damaged or incomplete",
     f"{NEW} -out bad/tls.crt": "the CA has yet to sign",
     f"{NEW} -x509 {SIGN}": "it is a CA's certificate",

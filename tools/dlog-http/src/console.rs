@@ -37,8 +37,7 @@ pub fn answer(method: &Method, path: &str, headers: &HeaderMap) -> Option<HttpRe
         _ => "text/javascript; charset=utf-8",
     };
     let contents = edited(name).unwrap_or(Bytes::from_static(built_in));
-    let digest: String =
-        Sha256::digest(&contents)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest: String = hex::encode(&Sha256::digest(&contents)[..8]);
     // The tag is weak since the file may be sent compressed or not.
     let tag = format!("W/\"{digest}\"");
     let answer = if headers.get(header::IF_NONE_MATCH).is_some_and(|known| *known == tag) {

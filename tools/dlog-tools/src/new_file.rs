@@ -1,14 +1,14 @@
 //! [`NewFile`]: writes a file, such as a key or a login, atomically.
 
 use anyhow::Context;
-use std::fs::OpenOptions;
+use std::fs::Permissions;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// A temporary file, written and synced next to its final path. Dropping it removes it.
 pub struct NewFile {
-    draft: PathBuf,
+    draft: tempfile::NamedTempFile,
     path: PathBuf,
 }
 
@@ -22,30 +22,20 @@ impl NewFile {
         content: impl AsRef<[u8]>,
         is_secret: bool,
     ) -> anyhow::Result<NewFile> {
-        let new = NewFile {
-            draft: path
-                .with_added_extension(format!("{:x}", dlog_format::cli::runtime::random().u64(..))),
-            path: path.to_owned(),
+        let write = || {
+            let mut draft = tempfile::Builder::new()
+                .permissions(Permissions::from_mode(if is_secret { 0o600 } else { 0o644 }))
+                .tempfile_in(path.parent().unwrap_or(path))?;
+            draft.write_all(content.as_ref())?;
+            draft.as_file().sync_all().map(|()| draft)
         };
-        let file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(if is_secret { 0o600 } else { 0o644 })
-            .open(&new.draft);
-        let written = file
-            .and_then(|mut file| file.write_all(content.as_ref()).and_then(|()| file.sync_all()));
-        written.with_context(|| format!("can't write {}", path.display())).map(|()| new)
+        let draft = write().with_context(|| format!("can't write {}", path.display()))?;
+        Ok(NewFile { draft, path: path.to_owned() })
     }
 
     /// Renames the file to its final path, replacing any existing file.
     pub fn keep(self) -> anyhow::Result<()> {
-        std::fs::rename(&self.draft, &self.path)
-            .with_context(|| format!("can't write {}", self.path.display()))
-    }
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.draft);
+        let kept = self.draft.persist(&self.path).map(drop).map_err(|failure| failure.error);
+        kept.with_context(|| format!("can't write {}", self.path.display()))
     }
 }

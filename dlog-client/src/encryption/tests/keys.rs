@@ -60,7 +60,7 @@ fn a_wrong_key_is_explained_and_not_shown() {
     let (secret, public) = (secret(), key(1).public().to_string());
     let utf_16 =
         Vec::from_iter(format!("\u{feff}{secret}").encode_utf16().flat_map(u16::to_le_bytes));
-    assert_refused(PrivateKey::parse(&utf_16), "UTF-16");
+    assert!(PrivateKey::parse(&utf_16).is_ok());
     assert_refused(PrivateKey::parse(&[0x80]), "no key file");
     for (file, cause) in [
         ("# nothing\n", "there is no key"),

@@ -20,7 +20,7 @@ impl ServeArgs {
         let mut change = ChangeAccessRequest::default();
         for (name, secret) in parse(list)? {
             change.ensure_users.push(name.to_owned());
-            change.set_passwords.extend(password::hashed(name, secret));
+            change.set_passwords.extend(password::hashed(name, &secret));
         }
         if self.anonymous_listener.is_some()
             && !change.ensure_users.iter().any(|name| name == ANONYMOUS)
@@ -45,8 +45,8 @@ impl ServeArgs {
 }
 
 /// Reads `NAME:PASSWORD,…`. A password may have colons.
-fn parse(list: &str) -> anyhow::Result<Vec<(&str, &str)>> {
-    let mut users: Vec<(&str, &str)> = Vec::new();
+fn parse(list: &str) -> anyhow::Result<Vec<(&str, String)>> {
+    let mut users: Vec<(&str, String)> = Vec::new();
     for (index, entry) in list.trim().trim_end_matches(',').split(',').enumerate() {
         let place = format!("entry {} of --dev-users", index + 1);
         let Some((name, secret)) =
@@ -72,7 +72,7 @@ mod tests {
     fn a_list_is_read_or_refused_without_showing_a_password() {
         assert_eq!(
             parse("shop:s3:cret, mail:a b,\n").expect("valid"),
-            [("shop", "s3:cret"), ("mail", "a b")]
+            [("shop", "s3:cret".to_owned()), ("mail", "a b".to_owned())]
         );
         for (list, says) in [
             ("", "entry 1"),

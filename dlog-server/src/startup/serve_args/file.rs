@@ -117,8 +117,7 @@ fn settings() -> Command {
 
 /// The file's values as text, by key. An empty one counts as unset, as an empty variable does.
 fn values(text: Vec<u8>) -> anyhow::Result<BTreeMap<String, String>> {
-    let text = String::from_utf8(text)
-        .map_err(|_| anyhow!("it isn't UTF-8 text; save it with that encoding"))?;
+    let text = dlog_protocol::files::decode(&text)?;
     let table = toml::from_str::<toml::Table>(&text).map_err(|error| {
         // A no-break space looks like a normal space, but TOML allows it only inside strings.
         let odd = text.lines().position(|line| line.contains('\u{a0}'));

@@ -180,8 +180,7 @@ fn is_loopback(url: &Url) -> bool {
 }
 
 fn json(document: &[u8]) -> anyhow::Result<Value> {
-    serde_json::from_slice(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document))
-        .context("it isn't JSON")
+    serde_json::from_str(&dlog_protocol::files::decode(document)?).context("it isn't JSON")
 }
 
 impl Key {

@@ -144,10 +144,7 @@ impl Dialect {
         let read = move |text: &str| read(text.trim(), &data_type, &zone, now);
         Ok(match (udf::literal(&expr), to) {
             (Some(text), Binary) if let Some(digits) = text.strip_prefix("\\x") => {
-                let bytes = (0..digits.len())
-                    .step_by(2)
-                    .map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok());
-                lit(bytes.collect::<Option<Vec<u8>>>().ok_or_else(|| misfit(text, to))?)
+                lit(hex::decode(digits).map_err(|_| misfit(text, to))?)
             }
             (_, Binary) => cast(expr, Binary),
             (Some(text), _) => lit(read(text)?),

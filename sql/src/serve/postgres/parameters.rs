@@ -147,10 +147,7 @@ fn from_text(text: &str, postgres: &Type, zone: &Zone) -> Option<ScalarValue> {
         (&Type::BYTEA, _) => ScalarValue::Binary(Some(
             Vec::from_sql_text(postgres, text.as_bytes(), &FormatOptions::default()).ok()?,
         )),
-        (&Type::UUID, _) => from_binary(
-            &u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes(),
-            postgres,
-        )?,
+        (&Type::UUID, _) => from_binary(uuid::Uuid::try_parse(text).ok()?.as_bytes(), postgres)?,
         (&Type::INTERVAL, _) => ScalarValue::IntervalMonthDayNano(Some(parse_interval(text).ok()?)),
         _ => text.into(),
     })

@@ -39,7 +39,7 @@ const STORED: [Case<'_>; 11] = [
     ("raw", "application/vnd.kafka.json.v2+json", b"{\"records\":[]}", &["{\"records\":[]}"]),
 ];
 
-const REFUSED: [Case<'_>; 14] = [
+const REFUSED: [Case<'_>; 13] = [
     ("", "application/x-ndjson", b"{\"m\":1}\n{\"m\":2}\n", &["line 1:", "add ?lines"]),
     ("", "application/json", b"{\"m\":1}\n{\"m\":2}\n", &["add ?lines"]),
     ("lines", "application/x-www-form-urlencoded", b"{\"m\":1}{\"m\":2}", &["--data-binary"]),
@@ -51,7 +51,6 @@ const REFUSED: [Case<'_>; 14] = [
     ),
     ("", "multipart/form-data; boundary=x", b"--x--", &["--data-binary"]),
     ("lines", "text/plain", b"\xff\xfea\0\n\0", &["iconv -f UTF-16 "]),
-    ("", "application/json", b"{\0\"\0v\0a\0l\0u\0e\0", &["iconv -f UTF-16LE "]),
     ("", "application/json", b"[{\"json\":\"M\xfcller\"}]", &["iconv -f CP1252"]),
     ("", "application/x-ndjson", b"{\"value\":\"M\xfcller\"}\n", &["line 1:", "iconv -f CP1252"]),
     ("lines", "text/plain", b"\x1f\x8b\x08", &["Content-Encoding: gzip"]),

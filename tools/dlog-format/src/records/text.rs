@@ -2,23 +2,11 @@
 
 use bytes::{Bytes, BytesMut};
 use dlog_core::limits::MIB;
+use infer::archive;
 
 /// The byte-order mark of UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
-/// The first bytes of input that isn't plain text.
-const MAGIC_BYTES: [(&[u8], Encoded); 9] = [
-    (b"\xff\xfe", Encoded::Utf16),
-    (b"\xfe\xff", Encoded::Utf16),
-    (b"\x1f\x8b", Encoded::Gzip),
-    (b"\x28\xb5\x2f\xfd", Encoded::Zstd),
-    (b"\xfd7zXZ\0", Encoded::Xz),
-    (b"BZh91AY&SY", Encoded::Bzip2),
-    (b"\x04\x22\x4d\x18", Encoded::Lz4),
-    (b"PK\x03\x04", Encoded::Zip),
-    (b"Obj\x01", Encoded::Avro),
-];
-/// The bytes by which UTF-16 without a mark is known, and after which no magic bytes are
-/// incomplete.
+/// The bytes within which every format shows.
 const START_BYTES: usize = 10;
 /// How far the first newline is looked for. By default no longer line fits into a batch.
 const FIRST_LINE_BYTES_MAX: usize = MIB;
@@ -28,8 +16,6 @@ const FIRST_LINE_BYTES_MAX: usize = MIB;
 pub enum Encoded {
     /// UTF-16, with its byte-order mark.
     Utf16,
-    Utf16Le,
-    Utf16Be,
     Gzip,
     Zstd,
     Xz,
@@ -40,12 +26,27 @@ pub enum Encoded {
 }
 
 impl Encoded {
+    /// The format that begins so. None has a newline among the bytes that show it.
+    fn of(start: &[u8]) -> Option<Encoded> {
+        let mark = encoding_rs::Encoding::for_bom(start);
+        let verdicts = [
+            (Encoded::Utf16, mark.is_some_and(|(encoding, _)| encoding != encoding_rs::UTF_8)),
+            (Encoded::Gzip, archive::is_gz(start)),
+            (Encoded::Zstd, archive::is_zst(start)),
+            (Encoded::Xz, archive::is_xz(start)),
+            // The library looks at three letters, with which a line of Base64 may begin too.
+            (Encoded::Bzip2, archive::is_bz2(start) && start.get(4..10) == Some(b"1AY&SY")),
+            (Encoded::Lz4, archive::is_lz4(start)),
+            (Encoded::Zip, archive::is_zip(start)),
+            (Encoded::Avro, start.starts_with(b"Obj\x01")),
+        ];
+        verdicts.into_iter().find_map(|(what, is_it)| is_it.then_some(what))
+    }
+
     /// The format's name, and the command that decodes a file of this format.
     pub const fn facts(self) -> (&'static str, &'static str) {
         match self {
             Encoded::Utf16 => ("UTF-16 text", "iconv -f UTF-16 -t UTF-8"),
-            Encoded::Utf16Le => ("UTF-16 text", "iconv -f UTF-16LE -t UTF-8"),
-            Encoded::Utf16Be => ("UTF-16 text", "iconv -f UTF-16BE -t UTF-8"),
             Encoded::Gzip => ("gzip data", "gzip -dc"),
             Encoded::Zstd => ("zstd data", "zstd -dc"),
             Encoded::Xz => ("xz data", "xz -dc"),
@@ -71,36 +72,7 @@ impl Encoded {
 /// # Errors
 /// If it begins like something else.
 pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
-    let by_magic =
-        MAGIC_BYTES.into_iter().find_map(|(bytes, what)| text.starts_with(bytes).then_some(what));
-    match by_magic.or_else(|| if text.len() >= START_BYTES { unmarked_utf16(text) } else { None }) {
-        Some(what) => Err(what),
-        None => Ok(text.strip_prefix(MARK).unwrap_or(text)),
-    }
-}
-
-/// The kind of UTF-16 that the first bytes fit: ASCII characters, each with a zero byte.
-fn unmarked_utf16(text: &[u8]) -> Option<Encoded> {
-    let fits = |zero: usize| {
-        text.iter().take(START_BYTES).enumerate().all(|(at, byte)| {
-            if at % 2 == zero {
-                *byte == 0
-            } else {
-                byte.is_ascii_graphic() || (at > 1 && byte.is_ascii_whitespace())
-            }
-        })
-    };
-    [(1, Encoded::Utf16Le), (0, Encoded::Utf16Be)]
-        .into_iter()
-        .find_map(|(zero, what)| fits(zero).then_some(what))
-}
-
-/// Whether further bytes may change the result of [`without_mark`].
-fn is_too_short(text: &[u8]) -> bool {
-    let mut known = MAGIC_BYTES.into_iter().map(|(bytes, _)| bytes).chain([MARK]);
-    text.len() < START_BYTES
-        && (known.any(|bytes| bytes.len() > text.len() && bytes.starts_with(text))
-            || unmarked_utf16(text).is_some())
+    Encoded::of(text).map_or(Ok(text.strip_prefix(MARK).unwrap_or(text)), Err)
 }
 
 /// What ends the lines of a text.
@@ -199,8 +171,7 @@ impl Decoder {
         let new = self.start.len().saturating_sub(START_BYTES);
         self.start.extend_from_slice(part);
         let is_long = without_mark(&self.start)?.len() >= FIRST_LINE_BYTES_MAX;
-        let may_tell =
-            !is_too_short(&self.start) && (is_long || self.start[new..].contains(&b'\n'));
+        let may_tell = is_long || self.start[new..].contains(&b'\n');
         if may_tell { self.release_start(false, out) } else { Ok(()) }
     }
 
@@ -267,6 +238,7 @@ mod tests {
             ("10%\r20%\ndone\n", "10%\r20%\ndone\n"),
             ("\x08\r\x10\x01", "\x08\r\x10\x01"),
             ("PK", "PK"),
+            ("BZhAAAAAAAAA", "BZhAAAAAAAAA"),
         ] {
             assert_eq!(in_parts(input.as_bytes(), 1), Ok(text.into()), "{input:?}");
         }
@@ -286,11 +258,12 @@ mod tests {
 
     #[test]
     fn what_is_not_text_is_named() {
-        let unmarked = [
-            (&b"a\0\n\0b\0\n\0c\0"[..], Encoded::Utf16Le),
-            (b"\0{\0\"\0a\0\"\0:", Encoded::Utf16Be),
-        ];
-        for (input, what) in MAGIC_BYTES.into_iter().chain(unmarked) {
+        for (input, what) in [
+            (&b"\xfe\xff\0a"[..], Encoded::Utf16),
+            (b"\x1f\x8b\x08", Encoded::Gzip),
+            (b"BZh51AY&SY", Encoded::Bzip2),
+            (b"Obj\x01", Encoded::Avro),
+        ] {
             assert!(input.len() <= START_BYTES);
             assert_eq!((in_parts(input, 1), Decoder::whole(input)), (Err(what), Err(what)));
         }

@@ -1,7 +1,6 @@
 //! Reads a schema from a file.
 
-use crate::records::text::without_mark;
-use anyhow::{Context, anyhow};
+use anyhow::Context;
 use dlog_schema::{Kind, Schema, limits};
 use serde_json::Value;
 use std::io::Read;
@@ -20,10 +19,9 @@ fn text_of(path: &Path) -> anyhow::Result<String> {
     let mut bytes = Vec::new();
     input.take(limits::SCHEMA_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     limits::check_schema(bytes.len(), 0)?;
-    let text = without_mark(&bytes)
-        .map_err(|what| anyhow!("it is {}, and not text in UTF-8", what.facts().0))?;
+    let text = dlog_protocol::files::decode(&bytes)?;
     anyhow::ensure!(!text.trim_ascii().is_empty(), "it is empty");
-    Ok(str::from_utf8(text)?.replace("\r\n", "\n").replace('\r', "\n"))
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 fn kind_of(path: &Path, text: &str) -> Kind {

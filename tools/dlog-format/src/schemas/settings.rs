@@ -149,9 +149,7 @@ fn read_file<T>(
     path: Option<&Path>,
     parse: fn(&str) -> anyhow::Result<T>,
 ) -> anyhow::Result<Option<T>> {
-    let read = |path: &Path| {
-        parse(dlog_protocol::files::read_to_string(path)?.trim_start_matches('\u{feff}').trim())
-    };
+    let read = |path: &Path| parse(dlog_protocol::files::read_to_string(path)?.trim());
     path.map(|path| read(path).with_context(|| format!("{flag} {}", path.display()))).transpose()
 }
 

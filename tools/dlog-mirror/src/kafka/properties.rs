@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 /// The keys and values of a file. As in Kafka's clients, values are trimmed and the last one
 /// counts.
 pub fn parse(file: &[u8]) -> anyhow::Result<BTreeMap<String, String>> {
-    let text = decode(file).replace("\r\n", "\n").replace('\u{feff}', "");
-    anyhow::ensure!(!text.contains('\0'), "it is no text file");
+    // Java reads Latin-1. A byte-order mark overrides that, and would else become part of a key.
+    let (text, _, is_malformed) = encoding_rs::WINDOWS_1252.decode(file);
+    let text = text.replace("\r\n", "\n");
+    anyhow::ensure!(!is_malformed && !text.contains('\0'), "it is no text file");
     let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim_start));
     let mut properties = BTreeMap::new();
     while let Some((number, first)) =
@@ -28,19 +30,6 @@ pub fn parse(file: &[u8]) -> anyhow::Result<BTreeMap<String, String>> {
         properties.insert(key, value.trim().to_owned());
     }
     Ok(properties)
-}
-
-/// Windows' shells write UTF-16, and Java's own encoding is Latin-1.
-fn decode(file: &[u8]) -> String {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&Vec::from_iter(file.as_chunks().0.iter().copied().map(unit)))
-    };
-    match file {
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => str::from_utf8(file)
-            .map_or_else(|_| file.iter().copied().map(char::from).collect(), str::to_owned),
-    }
 }
 
 fn ends_in_escape(text: &str) -> bool {
@@ -97,7 +86,8 @@ mod tests {
 
     #[test]
     fn a_file_as_people_save_it_equals_a_clean_one() {
-        let clean = parse("servers=a:1,b:2\npass word=é=\\\\\nempty=\n".as_bytes()).expect("valid");
+        let clean =
+            parse("servers=a:1,b:2\npass word=\\u00e9=\\\\\nempty=\n".as_bytes()).expect("valid");
         assert_eq!(Vec::from_iter(clean.values()), ["", "word=é=\\", "a:1,b:2"]);
         let saved = "\u{feff}servers : a\\:1,\\\r\n    b:2 \r\n# a comment \\\r\n  \
                      pass\t=word\\=\\u00e9=\\\\\r!x\nempty";

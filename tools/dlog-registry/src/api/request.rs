@@ -62,7 +62,7 @@ struct OptionsBody {
 }
 
 pub fn guid(text: &str) -> Option<u128> {
-    u128::from_str_radix(&text.replace('-', ""), 16).ok()
+    uuid::Uuid::try_parse(text).ok().map(|guid| guid.as_u128())
 }
 
 fn decoded(text: &str) -> Result<String> {

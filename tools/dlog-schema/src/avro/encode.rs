@@ -86,13 +86,8 @@ fn bytes_as_characters(value: &Value) -> Result<Vec<u8>> {
 }
 
 fn uuid(value: &Value) -> Result<[u8; 16]> {
-    let digits = input::string(value)?.replace('-', "");
-    let number = if digits.len() == 32 && !digits.starts_with('+') {
-        u128::from_str_radix(&digits, 16).ok()
-    } else {
-        None
-    };
-    number.map(u128::to_be_bytes).ok_or_else(|| mismatch(value, "a UUID"))
+    let parsed = uuid::Uuid::try_parse(input::string(value)?);
+    parsed.map(uuid::Uuid::into_bytes).map_err(|_| mismatch(value, "a UUID"))
 }
 
 /// Java reads a UUID only with its dashes.

@@ -6,6 +6,7 @@ use super::users::PATTERN_KEYS;
 use crate::user::show;
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
+use toml_writer::{ToTomlKey, ToTomlValue, TomlKeyBuilder, TomlStringBuilder};
 
 #[derive(Default)]
 pub struct Export {
@@ -140,14 +141,13 @@ fn pairs(config: &Config) -> String {
     Vec::from_iter(config.iter().map(|(key, value)| format!("{key}={value}"))).join(", ")
 }
 
-/// JSON's strings are TOML's too, except that TOML also escapes DEL.
 fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string().replace('\u{7f}', "\\u007f")
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 fn key(name: &str) -> String {
-    let is_bare = name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
-    if is_bare && !name.is_empty() { name.to_owned() } else { quoted(name) }
+    let builder = TomlKeyBuilder::new(name);
+    builder.as_unquoted().unwrap_or_else(|| builder.as_basic()).to_toml_key()
 }
 
 fn list(items: &[String]) -> String {

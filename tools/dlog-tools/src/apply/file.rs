@@ -5,7 +5,7 @@ use anyhow::Context;
 use dlog_core::text::escape;
 use dlog_format::exit::ExitError;
 use dlog_format::spelling;
-use dlog_protocol::files::read_list;
+use dlog_protocol::files::{decode, read_list};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -19,8 +19,8 @@ pub fn read(path: &Path) -> anyhow::Result<(String, String)> {
     } else {
         (path.display().to_string(), std::fs::File::open(path).and_then(read_list))
     };
-    match String::from_utf8(read.with_context(|| format!("can't read {name}"))?) {
-        Ok(text) if !text.contains('\0') => Ok((name, text)),
+    match decode(&read.with_context(|| format!("can't read {name}"))?) {
+        Ok(text) if !text.contains('\0') => Ok((name, text.into_owned())),
         _ => Err(ExitError::usage(format!("{name} isn't UTF-8 text; save it with that encoding"))),
     }
 }

@@ -224,7 +224,7 @@ impl PasswordSource {
         ensure!(!bytes.trim_ascii().is_empty(), "the password is missing: {place} has no value");
         let text = password::check(&bytes).map_err(|why| anyhow!("{place}: {why}"))?;
         ensure!(!text.contains(['\n', '\r']), "{place} has several lines, and a password has one");
-        Ok(text.to_owned())
+        Ok(text)
     }
 }
 

@@ -51,7 +51,7 @@ fn dated(until: Timestamp) -> CertificateParams {
 
 fn authority_name(key: &KeyPair) -> String {
     let digest = Sha256::digest(key.public_key_raw());
-    let number: String = digest[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    let number = hex::encode(&digest[..4]);
     format!("dlog CA {number}")
 }
 

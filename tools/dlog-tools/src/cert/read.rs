@@ -15,7 +15,7 @@ use std::path::Path;
 pub fn of_file(path: &Path) -> anyhow::Result<Chain> {
     let bytes = dlog_protocol::files::read(path)
         .with_context(|| format!("can't read {}", path.display()))?;
-    let chain = match Login::parse(&String::from_utf8_lossy(&bytes)) {
+    let chain = match Login::parse(&dlog_protocol::files::decode(&bytes).unwrap_or_default()) {
         Ok(login) => login_file::chain(&login)?
             .context("it is a user's login: see `dlog login show` and `dlog token revoke`"),
         Err(_) => Chain::from_pem(&bytes).map_err(anyhow::Error::from),

@@ -30,7 +30,7 @@ pub fn run(args: &PasswordArgs) -> anyhow::Result<Exit> {
         return runtime::run_change(CHECK_COMMAND, delete(args));
     }
     let line = read_line().context("can't read the password")?;
-    runtime::run_change(CHECK_COMMAND, set(args, check(&line).map_err(ExitError::usage)?))
+    runtime::run_change(CHECK_COMMAND, set(args, &check(&line).map_err(ExitError::usage)?))
 }
 
 fn read_line() -> io::Result<Vec<u8>> {
@@ -48,15 +48,17 @@ fn read_line() -> io::Result<Vec<u8>> {
 }
 
 /// The password in a line as an editor saves it. Spaces belong to it.
-pub fn check(line: &[u8]) -> Result<&str, &'static str> {
-    let line = str::from_utf8(line)
+pub fn check(line: &[u8]) -> Result<String, &'static str> {
+    let line = dlog_protocol::files::decode(line)
         .ok()
         .filter(|line| !line.contains('\0'))
         .ok_or("the password must be text in UTF-8")?;
-    match line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+    match line.trim_end_matches(['\r', '\n']) {
         "" => Err("the password is empty; give it as a line on standard input"),
         long if long.len() > PASSWORD_BYTES_MAX => Err("a password has at most 1 KiB"),
-        password if password.parse::<Token>().err() == Some(NotAToken::Other) => Ok(password),
+        password if password.parse::<Token>().err() == Some(NotAToken::Other) => {
+            Ok(password.to_owned())
+        }
         _ => Err("a password must not begin with dlog_, as tokens do"),
     }
 }
