@@ -33,7 +33,7 @@ impl HealthService {
 
 /// The empty name means the node.
 fn is_known(service: &str) -> bool {
-    service.is_empty() || SERVICES.contains(&service)
+    service.is_empty() || SERVICES.iter().any(|known| known == service)
 }
 
 fn status(readiness: &Readiness, service: &str) -> ServingStatus {

@@ -1,7 +1,7 @@
 //! [`Messages`]: receives the messages of a gRPC call within the memory for requests.
 //!
 //! tonic allocates the announced length of a message at once, and keeps that buffer as long as the
-//! stream lives. So it only gets messages that have arrived whole.
+//! stream lives. So it receives no message of a client.
 //!
 //! Nothing waits for memory here. The HTTP/2 library would meanwhile buffer a whole flow control
 //! window that nobody counts, and waiting streams could use up the window of their connection.
@@ -24,7 +24,7 @@ const BEGINNING_BYTES: usize = 512;
 
 /// The request stream of one call.
 pub struct Messages {
-    context: Arc<NodeContext>,
+    pub(super) context: Arc<NodeContext>,
     body: Body,
     /// What was received and belongs to no message yet.
     unread: Bytes,

@@ -1,9 +1,53 @@
-//! The permission that each gRPC method requires before its request is read. A method that isn't
-//! listed is not served, so a new one can't be left unprotected.
+//! [`Method`]: a row of the table of gRPC methods, and how a path finds it.
 
+use super::calls::{Coordinators, Services};
+use super::handler::Handler;
+use super::table;
 use dlog_node::api::Audience;
+use dlog_node::api::peers::PeerApi;
 use dlog_node::auth::Permission;
-use dlog_protocol::v1;
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+
+const PACKAGE: &str = "dlog.v1.";
+const REFLECTION: [&str; 2] = [
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+];
+
+static METHODS: LazyLock<Vec<Method>> = LazyLock::new(table::all);
+static BY_NAME: LazyLock<HashMap<&str, &Method>> =
+    LazyLock::new(|| METHODS.iter().map(|method| (method.name, method)).collect());
+
+/// The services for clients, under whose names the node also reports its health.
+pub static SERVICES: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let of_clients = METHODS.iter().filter(|method| method.entry.is_some());
+    let mut names = Vec::from_iter(of_clients.map(|it| format!("{PACKAGE}{}", it.parts().0)));
+    names.dedup();
+    names
+});
+
+pub(crate) struct Method {
+    /// `Service/Method`.
+    name: &'static str,
+    /// What a client needs; `None` if the listener for clients doesn't serve it.
+    pub entry: Option<Entry>,
+    /// Whether the listener for nodes serves it.
+    pub is_for_nodes: bool,
+    /// Whether it changes nothing, so that it can be run twice.
+    pub only_reads: bool,
+    /// For whom it waits until a node that has just started knows the present; `None` if it doesn't.
+    pub audience: Option<Audience>,
+    pub target: Target,
+}
+
+/// The part of the node that answers a method.
+pub(crate) enum Target {
+    Services(Handler<Arc<Services>>),
+    Coordinators(Handler<Coordinators>),
+    /// It also answers while the node starts.
+    Peers(Handler<PeerApi>),
+}
 
 /// What the caller of a method needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,75 +63,70 @@ pub(crate) enum Entry {
     ChangesLogins,
 }
 
-/// What the method at this path needs; `None` if there is no such method. Health needs nothing, and
-/// isn't listed.
-pub(crate) fn entry(path: &str) -> Option<Entry> {
-    Some(match path.strip_prefix('/')?.split_once('/')? {
-        ("dlog.v1.Log", "Produce" | "ProduceOnce" | "Consume" | "ListOffsets") => Entry::Login,
-        ("dlog.v1.Admin", "CreateTopic" | "DeleteTopic" | "AlterTopic" | "ChangeReplicas") => {
-            Entry::Login
-        }
-        (
-            "dlog.v1.Admin",
-            "AddPartitions" | "TrimPartition" | "CompactPartition" | "AllocateProducerId",
-        ) => Entry::Login,
-        ("dlog.v1.Admin", "ListTopics" | "DescribeTopic" | "ListPartitions" | "DescribeTier") => {
-            Entry::Login
-        }
-        ("dlog.v1.Admin", "TransferLeadership" | "MovePartition") => {
-            Entry::Role(Permission::OPERATOR)
-        }
-        ("dlog.v1.Admin", "ChangeNode" | "FinishUpgrade" | "CheckTier") => {
-            Entry::Role(Permission::OPERATOR)
-        }
-        ("dlog.v1.Cluster", "Metadata" | "LocalTopics" | "LocalPositions") => Entry::Login,
-        ("dlog.v1.Cluster", "Health" | "Status" | "ListNodes") => Entry::Role(Permission::VIEWER),
-        ("dlog.v1.Cluster", "Placement" | "NodeStats" | "Diagnose") => {
-            Entry::Role(Permission::VIEWER)
-        }
-        ("dlog.v1.Groups", "JoinGroup" | "CommitPositions") => Entry::Login,
-        ("dlog.v1.Groups", "ListGroups" | "DescribeGroup" | "DeleteGroup") => Entry::Login,
-        ("dlog.v1.Groups", "CommitCopied" | "DescribeCopied") => Entry::Login,
-        ("dlog.v1.GroupMembers", "ListWaiting" | "RemoveMember") => Entry::Login,
-        ("dlog.v1.Members", "Heartbeat" | "FetchPositions") => Entry::Login,
-        (
-            "dlog.v1.Transactions",
-            "Init" | "AddPositions" | "End" | "List" | "Describe" | "Abort" | "Cut",
-        ) => Entry::Login,
-        ("dlog.v1.Kv", "Get" | "List" | "AppendIf") => Entry::Login,
-        ("dlog.v1.Replicas", "Salvage" | "DescribeDeletion") => Entry::Login,
-        ("dlog.v1.Leaders", "Describe") => Entry::Login,
-        ("dlog.v1.Defaults", "DescribeDefaults") => Entry::Role(Permission::VIEWER),
-        ("dlog.v1.Defaults", "AlterDefaults") => Entry::Role(Permission::OPERATOR),
-        ("dlog.v1.Copies", "Copy" | "NoteCopies" | "DescribeCopies") => Entry::Login,
-        ("dlog.v1.Queues", "Configure" | "Describe" | "Take" | "Settle" | "ListLocal") => {
-            Entry::Login
-        }
-        ("dlog.v1.Jobs", "ListJobs" | "ChangeDeadJobs" | "Preset") => Entry::Login,
-        ("dlog.v1.DeadJobs", "Describe" | "ListLetters" | "ChangeLetters") => Entry::Login,
-        ("dlog.v1.DelayedJobs", "Discard" | "ListReady") => Entry::Login,
-        ("dlog.v1.UnfinishedJobs", "Hurry" | "ListSoonest" | "ListFailures") => Entry::Login,
-        ("dlog.v1.UnfinishedJobs", "Save" | "Restore") => Entry::Login,
-        ("dlog.v1.Ids", "Next") => Entry::KnownLogin,
-        ("dlog.v1.Security", "WhoAmI") => Entry::Login,
-        ("dlog.v1.Security", "DescribeAccess" | "Audit") => Entry::Role(Permission::ADMIN),
-        ("dlog.v1.Security", "ChangeAccess") => Entry::ChangesLogins,
-        ("grpc.reflection.v1.ServerReflection", "ServerReflectionInfo") => Entry::Login,
-        ("grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo") => Entry::Login,
-        _ => return None,
-    })
+impl Method {
+    /// A method for clients.
+    pub fn client(name: &'static str, entry: Entry, handler: Handler<Arc<Services>>) -> Method {
+        Method::new(name, Some(entry), Target::Services(handler)).not_for_nodes()
+    }
+
+    /// A method for clients with a login, which nodes forward to a coordinator.
+    pub fn both(name: &'static str, handler: Handler<Coordinators>) -> Method {
+        Method::new(name, Some(Entry::Login), Target::Coordinators(handler))
+    }
+
+    /// A method between nodes that belongs to coordinators.
+    pub fn inner(name: &'static str, handler: Handler<Coordinators>) -> Method {
+        Method::new(name, None, Target::Coordinators(handler))
+    }
+
+    /// Any other method between nodes.
+    pub fn node(name: &'static str, handler: Handler<PeerApi>) -> Method {
+        Method::new(name, None, Target::Peers(handler))
+    }
+
+    fn new(name: &'static str, entry: Option<Entry>, target: Target) -> Method {
+        let audience = Some(Audience::Clients);
+        Method { name, entry, is_for_nodes: true, only_reads: false, audience, target }
+    }
+
+    pub fn not_for_nodes(self) -> Method {
+        Method { is_for_nodes: false, ..self }
+    }
+
+    pub fn reads(self) -> Method {
+        Method { only_reads: true, ..self }
+    }
+
+    /// It is answered while the cluster waits for its migration.
+    pub fn in_migration(self) -> Method {
+        Method { audience: Some(Audience::Operators), ..self }
+    }
+
+    /// It is answered even if the node may know only the past.
+    pub fn at_once(self) -> Method {
+        Method { audience: None, ..self }
+    }
+
+    /// The names of its service and of itself.
+    pub fn parts(&self) -> (&'static str, &'static str) {
+        self.name.split_once('/').expect("a name has both")
+    }
+
+    /// The method at this path, on any listener.
+    pub fn at(path: &str) -> Option<&'static Method> {
+        BY_NAME.get(path.strip_prefix('/')?.strip_prefix(PACKAGE)?).copied()
+    }
+
+    /// The method for clients at this path.
+    pub fn of_clients(path: &str) -> Option<&'static Method> {
+        Method::at(path).filter(|method| method.entry.is_some())
+    }
 }
 
-/// For whom a call waits until a node that has just started knows the present. All calls wait,
-/// except those that show what is wrong, and ids, which need no other node.
-pub(crate) fn audience(path: &str) -> Option<Audience> {
-    match path.strip_prefix('/')?.split_once('/')? {
-        ("dlog.v1.Cluster", "Health" | "NodeStats" | "Diagnose") | ("dlog.v1.Ids", _) => None,
-        ("dlog.v1.Cluster", "Metadata" | "Status" | "ListNodes")
-        | ("dlog.v1.Admin", "DescribeTopic" | "AlterTopic" | "ChangeNode" | "FinishUpgrade")
-        | ("dlog.v1.Replicas", "DescribeDeletion") => Some(Audience::Operators),
-        (service, _) => SERVICES.contains(&service).then_some(Audience::Clients),
-    }
+/// What a client needs for this path; `None` if there is no such method. Health needs nothing, and
+/// isn't listed.
+pub(crate) fn entry(path: &str) -> Option<Entry> {
+    if REFLECTION.contains(&path) { Some(Entry::Login) } else { Method::at(path)?.entry }
 }
 
 impl Entry {
@@ -106,32 +145,39 @@ pub fn service_of(path: &str) -> &str {
     path.strip_prefix('/').and_then(|rest| rest.split_once('/')).map_or("", |(service, _)| service)
 }
 
-/// The names under which the services report their health.
-pub const SERVICES: [&str; 19] = [
-    v1::log_server::SERVICE_NAME,
-    v1::admin_server::SERVICE_NAME,
-    v1::cluster_server::SERVICE_NAME,
-    v1::groups_server::SERVICE_NAME,
-    v1::members_server::SERVICE_NAME,
-    v1::group_members_server::SERVICE_NAME,
-    v1::transactions_server::SERVICE_NAME,
-    v1::ids_server::SERVICE_NAME,
-    v1::kv_server::SERVICE_NAME,
-    v1::copies_server::SERVICE_NAME,
-    v1::defaults_server::SERVICE_NAME,
-    v1::replicas_server::SERVICE_NAME,
-    v1::leaders_server::SERVICE_NAME,
-    v1::queues_server::SERVICE_NAME,
-    v1::jobs_server::SERVICE_NAME,
-    v1::dead_jobs_server::SERVICE_NAME,
-    v1::delayed_jobs_server::SERVICE_NAME,
-    v1::unfinished_jobs_server::SERVICE_NAME,
-    v1::security_server::SERVICE_NAME,
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use prost::Message;
+
+    /// The types of a unary handler's request and answer.
+    fn types<A>(handler: &Handler<A>) -> Option<[&'static str; 2]> {
+        let Handler::Unary(_, types) = handler else { return None };
+        Some(types.map(|name| name.trim_end_matches('>').rsplit("::").next().unwrap_or(name)))
+    }
+
+    #[test]
+    fn every_published_method_has_one_row_with_its_types() {
+        let set = prost_types::FileDescriptorSet::decode(dlog_protocol::FILE_DESCRIPTOR_SET);
+        let mut count = 0;
+        for service in set.expect("valid").file.into_iter().flat_map(|file| file.service) {
+            for published in &service.method {
+                let path = format!("/{PACKAGE}{}/{}", service.name(), published.name());
+                let method = Method::at(&path).expect(&path);
+                assert_eq!(method.entry.is_none(), service.name().ends_with("Peer"), "{path}");
+                let wanted = [published.input_type(), published.output_type()];
+                let found = match &method.target {
+                    Target::Services(handler) => types(handler),
+                    Target::Coordinators(handler) => types(handler),
+                    Target::Peers(handler) => types(handler),
+                };
+                let found = found.map(|names| names.map(|name| format!(".{PACKAGE}{name}")));
+                assert!(found.as_ref().is_none_or(|found| *found == wanted), "{path}: {found:?}");
+                count += 1;
+            }
+        }
+        assert_eq!(count, METHODS.len());
+    }
 
     #[test]
     fn paths_name_a_service() {
@@ -157,9 +203,9 @@ mod tests {
             "UnfinishedJobs",
             "Security",
         ];
-        assert_eq!(SERVICES.map(String::from), names.map(|name| format!("dlog.v1.{name}")));
+        assert_eq!(*SERVICES, names.map(|name| format!("dlog.v1.{name}")));
         for odd in ["", "/", "dlog.v1.Log/Produce", "/dlog.v1.Log", "//"] {
-            assert!(!SERVICES.contains(&service_of(odd)), "{odd:?}");
+            assert!(!SERVICES.iter().any(|name| name == service_of(odd)), "{odd:?}");
         }
     }
 }

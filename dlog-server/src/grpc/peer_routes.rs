@@ -1,105 +1,65 @@
 //! Routes the requests of other nodes to their services, once they are authenticated.
 
-use super::methods::service_of;
-use crate::grpc::groups::GroupsService;
-use crate::grpc::peer::PeerService;
-use crate::grpc::queues::QueuesService;
-use crate::grpc::status::refuse;
-use crate::grpc::transactions::TransactionsService;
+use super::calls::Coordinators;
+use super::handler::{Api, Call, Handler, Streamed};
+use super::messages::{Messages, PREFIX_BYTES, prefix};
+use super::methods::{Method, Target};
+use super::status::refuse;
+use bytes::Bytes;
 use dlog_core::error::{ErrorDetail, Outcome};
+use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::peers::PeerApi;
-use dlog_node::api::transactions::service::TransactionApi;
 use dlog_node::auth::Caller;
-use dlog_protocol::services;
-use dlog_protocol::v1::peer_server::PeerServer;
-use dlog_protocol::v1::{
-    dead_jobs_server, delayed_jobs_server, group_members_server, groups_server, job_peer_server,
-    jobs_server, leader_peer_server, letter_peer_server, members_server, queue_peer_server,
-    queues_server, recovery_peer_server, relay_peer_server, transactions_server,
-    unfinished_jobs_server,
-};
+use dlog_protocol::ClusterId;
+use http_body_util::{BodyExt, Limited};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
+use tonic::metadata::MetadataMap;
 
 /// The services of the listener for other nodes.
 #[derive(Clone)]
-pub(crate) struct PeerRoutes {
-    api: PeerApi,
-    peer: PeerServer<PeerService>,
+pub(crate) struct PeerRoutes(pub PeerApi);
+
+/// Answers a call of another node. That node has counted the request's memory and the answer's.
+async fn route(call: Call<PeerApi>, request: Request<Body>) -> Streamed {
+    let (head, body) = request.into_parts();
+    let method = Method::at(head.uri.path()).filter(|method| method.is_for_nodes);
+    match method.map(|method| &method.target) {
+        Some(Target::Peers(Handler::Unary(answer, ..))) => {
+            Ok(answer(call, only_message(body).await?).await?.uncounted())
+        }
+        Some(Target::Coordinators(handler)) => {
+            let formed = call.api.groups().and_then(|groups| Ok((groups, call.api.queues()?)));
+            let (groups, queues) = formed.map_err(|error| call.api.status(error))?;
+            let context = Arc::clone(groups.context());
+            let call = call.to(Coordinators::new(groups, queues));
+            let headers = MetadataMap::from_headers(head.headers);
+            ClusterId(context.cluster_id().0).check(&headers).map_err(|it| call.api.status(it))?;
+            match handler {
+                Handler::Stream(answer) => answer(call, Messages::new(context, body)).await,
+                Handler::Unary(answer, ..) => {
+                    Ok(answer(call, only_message(body).await?).await?.uncounted())
+                }
+            }
+        }
+        _ => Err(Status::unimplemented("the listener for nodes has no such method")),
+    }
 }
 
-impl PeerRoutes {
-    pub(crate) fn new(api: PeerApi) -> PeerRoutes {
-        PeerRoutes { peer: services::peer_server(PeerService(api.clone())), api }
+async fn only_message(body: Body) -> Result<Bytes, Status> {
+    let whole = Limited::new(body, PREFIX_BYTES + GRPC_MESSAGE_BYTES_MAX).collect().await;
+    let mut whole = whole.map_err(Status::from_error)?.to_bytes();
+    let message = whole.split_off(whole.len().min(PREFIX_BYTES));
+    if whole[..] != prefix(message.len()) {
+        return Err(Status::internal("the request is not one uncompressed message"));
     }
-
-    fn route(&mut self, request: Request<Body>) -> BoxFuture<Response<Body>, Infallible> {
-        let forwarded = match service_of(request.uri().path()) {
-            members_server::SERVICE_NAME => self
-                .api
-                .groups()
-                .map(|groups| services::members_server(GroupsService(groups)).call(request)),
-            group_members_server::SERVICE_NAME => self
-                .api
-                .groups()
-                .map(|groups| services::group_members_server(GroupsService(groups)).call(request)),
-            groups_server::SERVICE_NAME => self
-                .api
-                .groups()
-                .map(|groups| services::groups_server(GroupsService(groups)).call(request)),
-            transactions_server::SERVICE_NAME => self.api.groups().map(|groups| {
-                services::transactions_server(TransactionsService(TransactionApi::new(groups)))
-                    .call(request)
-            }),
-            queues_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::queues_server(QueuesService(queues)).call(request)),
-            jobs_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::jobs_server(QueuesService(queues)).call(request)),
-            dead_jobs_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::dead_jobs_server(QueuesService(queues)).call(request)),
-            delayed_jobs_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::delayed_jobs_server(QueuesService(queues)).call(request)),
-            unfinished_jobs_server::SERVICE_NAME => self.api.queues().map(|queues| {
-                services::unfinished_jobs_server(QueuesService(queues)).call(request)
-            }),
-            job_peer_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::job_peer_server(QueuesService(queues)).call(request)),
-            queue_peer_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::queue_peer_server(QueuesService(queues)).call(request)),
-            letter_peer_server::SERVICE_NAME => self
-                .api
-                .queues()
-                .map(|queues| services::letter_peer_server(QueuesService(queues)).call(request)),
-            recovery_peer_server::SERVICE_NAME => {
-                return services::recovery_peer_server(PeerService(self.api.clone())).call(request);
-            }
-            relay_peer_server::SERVICE_NAME => {
-                return services::relay_peer_server(PeerService(self.api.clone())).call(request);
-            }
-            leader_peer_server::SERVICE_NAME => {
-                return services::leader_peer_server(PeerService(self.api.clone())).call(request);
-            }
-            _ => return self.peer.call(request),
-        };
-        forwarded.unwrap_or_else(|error| refuse(&error))
-    }
+    Ok(message)
 }
 
 impl Service<Request<Body>> for PeerRoutes {
@@ -108,26 +68,25 @@ impl Service<Request<Body>> for PeerRoutes {
     type Future = BoxFuture<Response<Body>, Infallible>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Every generated service is always ready.
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
-        let auth = Arc::clone(self.api.auth());
+        let auth = Arc::clone(self.0.auth());
         if let Err(error) = auth.admit_node(&connection.transport, None) {
             return refuse(&error);
         }
         connection.settle();
-        request.extensions_mut().insert(Caller::node(&auth));
-        let answer = self.route(request);
+        let transport = connection.transport.clone();
+        let call = Call { api: self.0.clone(), caller: Caller::node(&auth), connection };
         Box::pin(async move {
             tokio::select! {
                 biased;
-                error = auth.node_refused(&connection.transport) => {
+                error = auth.node_refused(&transport) => {
                     refuse(&ErrorDetail { outcome: Outcome::Unknown, ..error }).await
                 }
-                answer = answer => answer,
+                answer = route(call, request) => Ok(answer.unwrap_or_else(Status::into_http)),
             }
         })
     }

@@ -4,10 +4,12 @@
 use super::messages::{PREFIX_BYTES, prefix};
 use crate::grpc::status::to_status;
 use bytes::{BufMut, Bytes};
+use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use dlog_memory::Reservation;
 use dlog_memory::parts::{self, SMALL_PART_BYTES, Unsent};
 use dlog_node::api::NodeContext;
 use dlog_node::base::errors::{no_memory, too_slow};
+use futures_util::TryStreamExt;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use prost::Message;
@@ -75,32 +77,42 @@ fn put(bytes: &mut Vec<u8>, message: &impl Message) {
     message.encode(bytes).expect("a vector grows");
 }
 
+/// A message with its prefix.
+pub fn framed(message: &impl Message) -> Bytes {
+    let mut bytes = Vec::new();
+    put(&mut bytes, message);
+    bytes.into()
+}
+
 /// The encoded answer of a unary call.
-pub struct Unary(VecDeque<Bytes>);
+pub struct Unary {
+    message: Bytes,
+    header: Option<(&'static str, u64)>,
+}
 
 impl Unary {
     pub fn of(message: &impl Message) -> Unary {
-        let mut bytes = Vec::new();
-        put(&mut bytes, message);
-        Unary([bytes.into()].into())
+        Unary { message: framed(message), header: None }
     }
 
-    /// Takes the answer out of a response of tonic.
-    ///
+    pub fn with_header(self, name: &'static str, value: Option<u64>) -> Unary {
+        Unary { header: value.map(|value| (name, value)), ..self }
+    }
+
     /// # Errors
-    /// The status of a call that failed.
-    pub async fn collect(response: Response<Body>) -> Result<Unary, Status> {
-        check_status(response.headers())?;
-        let mut body = response.into_body();
-        let mut pieces = VecDeque::new();
-        while let Some(piece) = next_piece(&mut body).await? {
-            pieces.push_back(piece);
+    /// If no client would accept it.
+    pub fn within_limit(self) -> Result<Unary, Status> {
+        let bytes = self.bytes() - PREFIX_BYTES;
+        if bytes > GRPC_MESSAGE_BYTES_MAX {
+            let text =
+                format!("the answer has {bytes} bytes, the limit is {GRPC_MESSAGE_BYTES_MAX}");
+            return Err(Status::out_of_range(text));
         }
-        Ok(Unary(pieces))
+        Ok(self)
     }
 
     pub fn bytes(&self) -> usize {
-        self.0.iter().map(Bytes::len).sum()
+        self.message.len()
     }
 
     /// Whether it is so small that it needs no reservation.
@@ -109,19 +121,33 @@ impl Unary {
     }
 
     /// The response. `memory` counts the answer unless it is small.
-    pub fn send(mut self, context: &Arc<NodeContext>, mut memory: Reservation) -> Response<Body> {
+    pub fn send(self, context: &Arc<NodeContext>, mut memory: Reservation) -> Response<Body> {
         if self.is_small() {
-            return response(move |_| {
-                Poll::Ready(self.0.pop_front().map_or_else(|| trailers(Ok(())), Frame::data))
-            });
+            return self.uncounted();
         }
         let (sender, response) = Sender::new(context, UNARY_PATIENCE, ());
         tokio::spawn(async move {
-            let sent = sender.send(self.0, &mut memory).await;
+            let sent = sender.send([self.message].into(), &mut memory).await;
             sender.end(sent);
         });
-        response
+        add_header(response, self.header)
     }
+
+    /// The response, for which nothing is reserved.
+    pub fn uncounted(self) -> Response<Body> {
+        let mut message = Some(self.message);
+        let next = move |_: &mut Context<'_>| {
+            Poll::Ready(message.take().map_or_else(|| trailers(Ok(())), Frame::data))
+        };
+        add_header(response(next), self.header)
+    }
+}
+
+fn add_header(mut response: Response<Body>, header: Option<(&'static str, u64)>) -> Response<Body> {
+    if let Some((name, value)) = header {
+        response.headers_mut().insert(name, value.into());
+    }
+    response
 }
 
 fn check_status(headers: &HeaderMap) -> Result<(), Status> {
@@ -201,11 +227,20 @@ pub fn counted(context: &Arc<NodeContext>, response: Response<Body>) -> Response
     if check_status(response.headers()).is_err() {
         return response;
     }
-    let mut body = response.into_body();
+    let next = |mut body| async { Ok(next_piece(&mut body).await?.map(|piece| (piece, body))) };
+    of_stream(context, futures_util::stream::try_unfold(response.into_body(), next))
+}
+
+/// A response of encoded messages, each of which counts until it is sent.
+pub fn of_stream(
+    context: &Arc<NodeContext>,
+    pieces: impl futures_core::Stream<Item = Result<Bytes, Status>> + Send + 'static,
+) -> Response<Body> {
     let (sender, response) = Sender::new(context, UNARY_PATIENCE, ());
     tokio::spawn(async move {
         let all = async {
-            while let Some(piece) = next_piece(&mut body).await? {
+            let mut pieces = std::pin::pin!(pieces);
+            while let Some(piece) = pieces.try_next().await? {
                 let context = &sender.context;
                 let bytes = piece.len();
                 let mut memory = context.memory().answers.reservation();

@@ -18,14 +18,6 @@ pub fn to_status(context: &NodeContext, error: ErrorDetail) -> Status {
     status::to_status(&context.error_for_client(error))
 }
 
-/// Converts the result of a unary call.
-pub fn respond<T>(
-    context: &NodeContext,
-    result: Result<T, ErrorDetail>,
-) -> Result<tonic::Response<T>, Status> {
-    result.map(tonic::Response::new).map_err(|error| to_status(context, error))
-}
-
 /// Answers a call with an error, without reading its request.
 pub fn refuse(error: &ErrorDetail) -> ResponseFuture {
     let response = status::to_status(error).into_http();

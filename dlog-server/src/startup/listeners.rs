@@ -92,7 +92,7 @@ pub async fn serve(
         let builder = tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
-        let names = methods::SERVICES.into_iter().chain([routes::HEALTH]);
+        let names = methods::SERVICES.iter().map(String::as_str).chain([routes::HEALTH]);
         names.fold(builder, tonic_reflection::server::Builder::with_service_name)
     };
     let client_services = Arc::new(ClientServices::new(
@@ -235,7 +235,7 @@ pub async fn serve_peers(
     let served = CancellationToken::new();
     let _end = served.clone().drop_guard();
     let tls = Some((Arc::clone(api.auth()), Callers::Nodes));
-    let service = PeerRoutes::new(api.clone());
+    let service = PeerRoutes(api.clone());
     let incoming =
         incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
             Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {

@@ -2,10 +2,11 @@
 //! node runs, and that the request has this cluster's id or none.
 
 use super::authenticator::{self, NodeAuthenticator};
-use crate::grpc::calls::Services;
+use crate::grpc::calls::{self, Services};
+use crate::grpc::handler::Call;
 use crate::grpc::health::HealthService;
 use crate::grpc::log::LogService;
-use crate::grpc::methods::{self, Entry, service_of};
+use crate::grpc::methods::{self, Entry, Method, service_of};
 use crate::grpc::responses;
 use crate::grpc::status::{ResponseFuture, refuse};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
@@ -213,7 +214,8 @@ impl<R: Reflection, A: Reflection> Service<Request<Body>> for Routes<R, A> {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         // The gateway's requests are held too, since it makes calls of its own.
         let context = self.client_services.readiness.context();
-        let uninformed = context.zip(methods::audience(request.uri().path()));
+        let uninformed =
+            context.zip(Method::of_clients(request.uri().path()).and_then(|it| it.audience));
         let Some((context, audience)) = uninformed.filter(|(it, whom)| !it.may_answer(*whom))
         else {
             return self.route(request);
@@ -230,7 +232,7 @@ impl<R: Reflection, A: Reflection> Service<Request<Body>> for Routes<R, A> {
 }
 
 impl<R: Reflection, A: Reflection> Routes<R, A> {
-    fn route(&mut self, mut request: Request<Body>) -> ResponseFuture {
+    fn route(&mut self, request: Request<Body>) -> ResponseFuture {
         let connection = ConnectionInfo::of(request.extensions());
         if !is_grpc(&request) {
             let answer = dlog_http::answer(
@@ -260,16 +262,17 @@ impl<R: Reflection, A: Reflection> Routes<R, A> {
             }
             Err(error) => return refuse(&error),
         };
-        request.extensions_mut().insert(caller.clone());
         let services = self.client_services.services(&request).cloned();
         let reflected: ResponseFuture = match service_of(request.uri().path()) {
             service if service == R::NAME => Box::pin(self.reflection.call(request)),
             service if service == A::NAME => Box::pin(self.reflection_v1alpha.call(request)),
             _ => {
-                let answer = match services {
-                    Ok(services) => services.answer(caller.clone(), request),
+                let call = match services {
+                    Ok(api) => Call { api, caller: caller.clone(), connection },
                     Err(error) => return refuse(&error),
                 };
+                let method = Method::of_clients(request.uri().path()).expect("it has an entry");
+                let answer = calls::answer(method, call, request.into_body());
                 let answer = async move { Ok(answer.await.unwrap_or_else(Status::into_http)) };
                 return while_allowed(caller, entry, Box::pin(answer));
             }

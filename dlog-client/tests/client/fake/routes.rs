@@ -1,7 +1,7 @@
 //! From a request's path to the fake's service.
 
 use super::Node;
-use dlog_protocol::{services, v1};
+use dlog_protocol::v1;
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 use tonic::body::Body;
@@ -38,10 +38,11 @@ impl Service<http::Request<Body>> for Routes {
 impl Routes {
     pub fn of(node: &Node) -> Routes {
         Routes {
-            log: services::log_server(node.clone()),
-            admin: services::admin_server(node.clone()),
-            cluster: services::cluster_server(node.clone()),
-            ids: services::ids_server(node.clone()),
+            log: v1::log_server::LogServer::new(node.clone())
+                .max_decoding_message_size(dlog_core::limits::GRPC_MESSAGE_BYTES_MAX),
+            admin: v1::admin_server::AdminServer::new(node.clone()),
+            cluster: v1::cluster_server::ClusterServer::new(node.clone()),
+            ids: v1::ids_server::IdsServer::new(node.clone()),
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The unary produce call, with one batch, or with records that the server encodes.
 
 use crate::grpc::log::LogService;
-use crate::grpc::status::to_status;
 use bytes::Bytes;
 use dlog_consensus::Role;
 use dlog_core::error::{ErrorDetail, Stage};
@@ -18,7 +17,6 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::Status;
 
 /// Longest wait of a unary produce, whatever the caller's own deadline.
 const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -26,16 +24,28 @@ const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Appends one batch, and answers once it is as durable as `acks` requires.
 ///
 /// # Errors
-/// A status with details.
+/// Those of a produce request.
 pub async fn once(
     service: &LogService,
     connection: &ConnectionInfo,
     caller: &Caller,
     request: v1::ProduceOnceRequest,
-) -> Result<v1::ProduceOnceResponse, Status> {
-    produce(service, connection, caller, request)
-        .await
-        .map_err(|error| to_status(&service.context, error))
+) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
+    let submission = submission(service, caller, request)?;
+    let partition = submission.partition;
+    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await
+    {
+        Ok(submitted) => submitted,
+        Err(AppendError { log: Some(log), error }) => {
+            return Err(successor::named(&service.context, log, error).await);
+        }
+        Err(AppendError { log: None, error }) => return Err(error),
+    };
+    let log = submitted.log();
+    match submitted.acked().await {
+        Ok(acked) => Ok(response(partition, acked)),
+        Err(error) => Err(successor::named(&service.context, log, error).await),
+    }
 }
 
 /// Appends one batch if its condition holds.
@@ -97,29 +107,6 @@ fn submission(
     };
     let transaction = super::transaction(&transactional_id, &batch)?;
     Ok(Submission { topic, partition, batch, acks, transaction, deadline })
-}
-
-async fn produce(
-    service: &LogService,
-    connection: &ConnectionInfo,
-    caller: &Caller,
-    request: v1::ProduceOnceRequest,
-) -> Result<v1::ProduceOnceResponse, ErrorDetail> {
-    let submission = submission(service, caller, request)?;
-    let partition = submission.partition;
-    let submitted = match submit(&service.context, &connection.in_flight, caller, submission).await
-    {
-        Ok(submitted) => submitted,
-        Err(AppendError { log: Some(log), error }) => {
-            return Err(successor::named(&service.context, log, error).await);
-        }
-        Err(AppendError { log: None, error }) => return Err(error),
-    };
-    let log = submitted.log();
-    match submitted.acked().await {
-        Ok(acked) => Ok(response(partition, acked)),
-        Err(error) => Err(successor::named(&service.context, log, error).await),
-    }
 }
 
 fn response(partition: PartitionIndex, acked: Acked) -> v1::ProduceOnceResponse {
