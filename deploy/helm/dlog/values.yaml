@@ -18,7 +18,7 @@ removePods: []
 initialNodes: 3
 
 # Pods that start from now on have their volumes and run no node, so that `dlog recover`, `dlog verify`
-# and `dlog cluster backup --data-dir` can run in them. See docs/operating/disasters.md.
+# and `dlog cluster backup --data-dir` can run in them. See docs/operating/kubernetes-operations.md.
 maintenance: false
 
 # Run without TLS and authentication. Anyone who can reach the pods may then do everything.

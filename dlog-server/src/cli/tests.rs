@@ -228,7 +228,6 @@ fn the_manuals_commands_in_pods_parse() {
     let pages = [
         include_str!("../../../docs/operating/kubernetes.md"),
         include_str!("../../../docs/operating/kubernetes-operations.md"),
-        include_str!("../../../docs/operating/disasters.md"),
     ];
     let text = pages.concat().replace("\\\n", " ");
     let mut parsed = 0;
