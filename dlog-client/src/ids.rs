@@ -25,8 +25,8 @@ impl Client {
     ///
     /// # Errors
     /// Always with outcome rejected: `invalid_argument` for a count out of range,
-    /// `unauthenticated`, `timeout`, or the last node's error if all nodes refuse because of their
-    /// version, their id or their clock.
+    /// `unauthenticated`, `timeout`, or the last node's error if all nodes refuse because of their id
+    /// or their clock.
     pub async fn next_ids(&self, count: u32) -> Result<Vec<i64>, Error> {
         unique_id::check_count(count)
             .map_err(|why| Error::rejected(ErrorCode::InvalidArgument, why))?;

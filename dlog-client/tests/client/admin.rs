@@ -1,7 +1,6 @@
 //! Finding the cluster, and calls that change something.
 
 use crate::fake::{Fake, TOPIC};
-use dlog_client::queue::{QueueSettings, Verdict};
 use dlog_client::{Client, ClientOptions, ErrorCode, NewTopic, OffsetsQuery, Outcome};
 use dlog_core::{ErrorDetail, Stage};
 use dlog_protocol::status::to_status;
@@ -122,33 +121,4 @@ async fn a_delete_that_was_done_by_an_earlier_try_is_done() {
     assert_eq!(admin.delete_topic(TOPIC, false).await.expect("done").name, TOPIC);
     let error = admin.delete_topic(TOPIC, false).await.expect_err("the first try says so");
     assert_eq!(error.code(), ErrorCode::UnknownTopic);
-}
-
-#[tokio::test]
-async fn a_node_that_can_not_finish_an_upgrade_is_too_old() {
-    let fake = Fake::start(1, 1).await;
-    let error = fake
-        .client()
-        .await
-        .admin()
-        .finish_upgrade(true)
-        .await
-        .expect_err("it doesn't know the call");
-    assert_eq!((error.code(), error.outcome()), (ErrorCode::UnsafeRefused, Outcome::Rejected));
-}
-
-#[tokio::test]
-async fn a_node_without_queues_is_told_as_one_to_upgrade() {
-    let client = Fake::start(1, 1).await.client().await;
-    let (admin, queue) = (client.admin(), client.queue("q"));
-    let errors = [
-        admin.create_queue("q", &[TOPIC], &QueueSettings::default()).await.err(),
-        admin.describe_queue("q").await.err(),
-        queue.take(1, Duration::ZERO).await.err(),
-        queue.settle(Vec::<(String, Verdict)>::new()).await.err(),
-    ];
-    for error in errors.map(|error| error.expect("the fake has no such service")) {
-        assert_eq!((error.code(), error.outcome()), (ErrorCode::Unsupported, Outcome::Rejected));
-        assert!(error.to_string().contains("finish-upgrade"), "{error}");
-    }
 }

@@ -4,7 +4,6 @@ use crate::fake::Fake;
 use dlog_client::{Client, ClientOptions, ErrorCode, Outcome};
 use dlog_core::{ErrorDetail, ErrorReason, Stage};
 use dlog_protocol::status::to_status;
-use tonic::Status;
 
 fn refusal(code: ErrorCode) -> ErrorDetail {
     ErrorDetail::rejected(code, Stage::Service, "the fake says so")
@@ -16,7 +15,7 @@ async fn the_client_goes_on_to_a_node_that_gives_ids_and_stays_there() {
     let wrong_clock =
         to_status(&refusal(ErrorCode::Unavailable).with_reason(ErrorReason::ClockWrong));
     fake.state().id_refusals.extend([
-        (1, Status::unimplemented("as version 0.2 answers")),
+        (1, wrong_clock.clone()),
         (2, to_status(&refusal(ErrorCode::Unsupported).with_reason(ErrorReason::NodeIdTooHigh))),
         (3, wrong_clock.clone()),
         (4, to_status(&refusal(ErrorCode::DiskFull))),

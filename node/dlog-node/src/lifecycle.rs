@@ -204,13 +204,12 @@ impl Starting {
             greeter(&book, &meet),
         ));
         book.nodes().into_iter().for_each(|node| meet(node));
-        let meet = Box::new(move |node| meet(node));
         let introduced = introduce(&context, &book, &hello, &registered);
         let reconciler = Reconciler {
             context: Arc::clone(&context),
             local,
             book,
-            meet,
+            meet: Box::new(move |node| meet(node)),
             outboxes: Arc::clone(&outboxes),
         };
         let mut tasks = vec![

@@ -107,7 +107,7 @@ fn sha256(text: &str) -> String {
 #[track_caller]
 pub fn finish_and_verify(mut cluster: Cluster) {
     let finished = cluster.dlog(["cluster", "finish-upgrade", "-o", "json"]).ok().json();
-    assert!(finished["before"].as_u64() >= Some(dlog_replication::LEVEL_BEFORE.into()));
+    assert!(finished["level_before"].as_u64() >= Some(dlog_replication::LEVEL_BEFORE.into()));
     assert_eq!(finished["level"], dlog_replication::LEVEL);
     cluster.nodes.iter_mut().for_each(|node| assert_eq!(node.terminate(), 0));
     for node in 0..3 {

@@ -238,7 +238,7 @@ impl Admin for Node {
         &self,
         _request: Request<v1::FinishUpgradeRequest>,
     ) -> Result<Response<v1::FinishUpgradeResponse>, Status> {
-        Err(Status::unimplemented("as a version says that doesn't know it"))
+        Err(Status::unimplemented("not needed"))
     }
 
     async fn check_tier(

@@ -188,6 +188,8 @@ fn an_old_command_places_as_it_did_and_the_planner_then_spreads() {
             intent: 0,
         }),
     );
+    confirm_all(&mut catalogue, |_| true);
+    settle_voters(&mut catalogue);
     apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: past::RACKS }));
     assert_eq!(settle(&mut catalogue, &[]), 1);
     copysets(&catalogue, 5).sets().iter().for_each(|set| assert_best(&catalogue, set));

@@ -41,10 +41,10 @@ fn assert_has_its_records(cluster: &Cluster, dir: &Path) {
     }
 }
 
-/// The backup of version 0.9 would take `unsupported` for a cluster without groups or users.
+/// The backup of version 0.9 would take `unsupported` for a cluster without groups or queues.
 #[track_caller]
 fn assert_serves_nobody(node: &Node) {
-    for line in ["group list", "user list", "topic create new"] {
+    for line in ["group list", "queue list", "topic create new"] {
         let command = Verb::new(&node.options().client_address(), line.split(' '));
         let ran = command.args(["--timeout", "1s"]).run();
         assert!(ran.code != Some(0) && !ran.stderr.contains("unsupported"), "{ran}");
@@ -57,7 +57,9 @@ fn a_compacted_topic_of_version_0_2_can_keep_all_its_records() {
     let _ports = lock_ports();
     let turn = Turn::take("migration-compaction");
     let (cluster, _) = launch_version_0_2(turn.dir());
-    let alter = |config: &str| cluster.dlog(["topic", "alter", "latest", "--config", config]).run();
+    let alter = |config: &str| {
+        cluster.dlog(["topic", "alter", "latest", "--yes", "--config", config]).run()
+    };
     alter("segment.ms=1d").expect_code(1).expect_says(&["finish-upgrade"]);
     assert_eq!(level(&cluster), 3);
 
@@ -89,7 +91,7 @@ fn it_waits_for_every_member_until_that_is_removed_and_a_new_node_then_joins() {
     finish().expect_code(11).expect_says(&["n3", "node remove"]);
     assert_eq!(level(&cluster), 9);
 
-    run(&cluster, "node remove n3 --force --yes --timeout 60s");
+    run(&cluster, "node remove n3 --force --timeout 60s");
     // The kill meets the migration at some step.
     cluster.nodes.truncate(2);
     cluster.nodes.iter_mut().for_each(Node::kill);

@@ -191,7 +191,7 @@ mod tests {
         let (line, text) = bad.expect("a bad line");
         assert!(line == 3 && text.starts_with("line 3: no key separator"), "{text}");
         assert_eq!(read(KeySource::None, "1-", b"x\n\n"), (vec![1, 2], None, Some(2)));
-        let (good, bad, end) = read(KeySource::None, "1-", b"\x1f\x8b\n\n");
+        let (good, bad, end) = read(KeySource::None, "1-", b"\x1f\x8b\x08\n\n");
         assert_eq!(
             (good, bad.map(|(line, _)| line), end),
             (vec![], Some(1), None),

@@ -73,15 +73,6 @@ fn hold_no_start_and_get_all_their_deliveries_again() {
 }
 
 #[test]
-fn are_dropped_and_counted_until_every_node_can_read_them() {
-    let mut world = World::with_queue(&[]);
-    world.exchange(take(1, 2, 0..2));
-    world.exchange(settle(1, 0..2, Verdict::Reject));
-    assert_eq!((world.progress().dropped, world.listed(JobState::Dead)), (2, Vec::new()));
-    assert!(world.state.0.keys().all(|key| !key.starts_with(b"dead/")));
-}
-
-#[test]
 fn a_quarter_of_a_million_leave_room_for_runs_and_are_retried_after_a_failover() {
     let mut world = World::keeping_dead();
     world.scatter(251_000);

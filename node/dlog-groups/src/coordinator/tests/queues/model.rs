@@ -230,8 +230,10 @@ fn no_prefix_of_a_step_loses_or_revives_a_job() {
                 world.messages.clear();
                 world.fail_over();
                 world.progress();
-                for job in &mut model.jobs {
-                    if let Job::Locked { until, .. } = job {
+                // A new coordinator knows the rest of a lock only roughly, so the holders renew.
+                for (offset, job) in (0..).zip(&mut model.jobs) {
+                    if let Job::Locked { until, holder, .. } = job {
+                        world.exchange(settle(*holder, offset..offset + 1, Verdict::Renew));
                         *until = model.now + LOCK_MS;
                     }
                 }

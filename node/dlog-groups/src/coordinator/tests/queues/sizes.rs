@@ -2,9 +2,21 @@
 
 use super::*;
 
+impl World {
+    /// Counts bytes that the queue doesn't hold, so that a tenth of the jobs reach its limits.
+    fn add_ballast(&mut self, mebibytes: usize) {
+        self.coordinator.queues.get_mut("q").expect("the queue").bytes += mebibytes << 20;
+    }
+
+    fn stored_bytes(&self) -> usize {
+        self.state.0.iter().map(|(key, value)| key.len() + value.len()).sum()
+    }
+}
+
 #[test]
 fn a_full_queue_hands_out_only_retries_where_jobs_wait() {
     let mut world = World::with_queue(&[(MAX_LOCKED, "10000"), (RETRY_DELAY, "60000")]);
+    world.add_ballast(36);
     let mut delayed = 0;
     // Every second job fails, so that each is a run of its own.
     while let [(offsets, 1)] = &locks(&world.exchange(take(1, 1_000, 0..u64::MAX >> 1)))[..] {
@@ -24,8 +36,11 @@ fn a_full_queue_hands_out_only_retries_where_jobs_wait() {
                 "with {delayed} jobs"
             );
         }
+        if delayed == 90_000 {
+            world.add_ballast(36);
+        }
     }
-    let stored: usize = world.state.0.iter().map(|(key, value)| key.len() + value.len()).sum();
+    let stored = world.stored_bytes();
     assert!(delayed > 100_000 && stored < 9 << 20, "{delayed} jobs take {stored} bytes");
     assert!(
         matches!(world.tell(Asked::Status { queue: "q".into() }), Ok(Told::Status(status)) if status.is_full)
@@ -38,11 +53,11 @@ fn a_full_queue_hands_out_only_retries_where_jobs_wait() {
     assert!(retries.len() == 1_000 && retries.iter().all(|(_, delivery)| *delivery == 2));
 }
 
-/// Below level 10, since its limit is reached ten times sooner.
 #[test]
 fn scheduled_jobs_share_timers_before_the_queue_is_full() {
     const JOBS: u64 = 200_000;
     let mut world = World::with_queue(&[(MAX_LOCKED, "10000")]);
+    world.add_ballast(63);
     for first in (0..JOBS).step_by(1_000) {
         assert_eq!(locks(&world.exchange(take(1, 1_000, 0..JOBS))), [(first..first + 1_000, 1)]);
         // Later jobs are due sooner, so a shared timer has to move.
@@ -53,6 +68,7 @@ fn scheduled_jobs_share_timers_before_the_queue_is_full() {
         let settlements = (first..first + 1_000).map(withheld).collect();
         world.exchange(Exchange { queue: "q".into(), settlements, ..Exchange::default() });
     }
+    assert!(world.stored_bytes() < 8 << 20, "{} bytes", world.stored_bytes());
     world.fail_over();
     assert_eq!(locks(&world.exchange(take(1, 9, 0..JOBS + 1))), [(JOBS..JOBS + 1, 1)]);
     world.exchange(settle(1, JOBS..JOBS + 1, Verdict::Accept));
