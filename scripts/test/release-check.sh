@@ -8,6 +8,7 @@ cd "$(dirname "$0")/../.."
 
 installing() {
     step "helm chart" scripts/test/helm-test.sh
+    step openapi env DLOG_TEST_FULL=1 scripts/test/interop.sh --console -k schemathesis
     step packages scripts/test/install-test.sh --packages
 }
 
@@ -28,6 +29,7 @@ training() {
 }
 
 compiling() {
+    step rustdoc nice -n 19 scripts/test/lint.sh rustdoc
     step "client crates" nice -n 19 scripts/test/crates-test.sh
     step "state store" state_store
     step mutants nice -n 19 make mutants GATE=--short

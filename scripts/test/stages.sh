@@ -32,7 +32,6 @@ step_of() {
 # These take turns, because cargo locks the target folder.
 main_workspace() {
     step_of 'lint|compile' clippy scripts/test/lint.sh clippy &&
-        step_of 'lint|compile' rustdoc scripts/test/lint.sh rustdoc &&
         step_of 'quick|unit|cluster|clients|sql|slow|compile' "compile dlog" make build &&
         step_of 'unit|cluster|slow|compile' "compile the tests" scripts/test/rust-tests.sh build &&
         step_of 'cluster|slow|compile' "last release" scripts/build/released.sh &&

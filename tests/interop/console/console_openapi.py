@@ -1,6 +1,7 @@
 """openapi.json and third-party tools: one validates every response against it, another generates a client."""
 
 import base64
+import os
 import subprocess
 import sys
 import unittest
@@ -30,7 +31,10 @@ class OpenApi(unittest.TestCase):
         (self.nodes.folder / "schemathesis.toml").write_text('[parameters]\ntimeout = "30s"\ndry_run = "true"\n')
         checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_headers_conformance"
         checks += ",response_schema_conformance,unsupported_method"
-        options = ["--checks", checks, "--phases", "examples,coverage,fuzzing", "--max-examples", "15", "--seed", "1"]
+        phases, examples = ("examples,fuzzing", "5")
+        if os.environ.get("DLOG_TEST_FULL"):
+            phases, examples = ("examples,coverage,fuzzing", "15")
+        options = ["--checks", checks, "--phases", phases, "--max-examples", examples, "--seed", "1"]
         said = self.tool(
             "schemathesis", "run", self.description, "--url", self.base, "--suppress-health-check", "all", *options
         )
