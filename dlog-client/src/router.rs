@@ -4,11 +4,11 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
-type Found = Pin<Box<dyn Future<Output = String> + Send>>;
+type PendingAddress = Pin<Box<dyn Future<Output = String> + Send>>;
 
 /// Gives the address to connect to for one that a node advertises.
 #[derive(Clone)]
-pub struct Router(Arc<dyn Fn(String) -> Found + Send + Sync>);
+pub struct Router(Arc<dyn Fn(String) -> PendingAddress + Send + Sync>);
 
 impl Router {
     /// `find` is called for each new connection, and counts against its timeout.
@@ -18,7 +18,7 @@ impl Router {
         Router(Arc::new(move |advertised| Box::pin(find(advertised))))
     }
 
-    pub(crate) fn find(&self, advertised: &str) -> Found {
+    pub(crate) fn find(&self, advertised: &str) -> PendingAddress {
         self.0(advertised.to_owned())
     }
 }

@@ -1,5 +1,5 @@
-//! [`SharedConsumer`]: a member of a shared group. `member` decides, `link` calls the coordinator,
-//! `starts` finds where new partitions begin, and `readers` reads them.
+//! [`SharedConsumer`]: a member of a group of the new protocol. `member` decides, `link` calls the
+//! coordinator, `starts` finds where new partitions begin, and `readers` reads them.
 
 mod link;
 pub(crate) mod member;
@@ -103,7 +103,8 @@ struct Lookup {
 }
 
 impl Client {
-    /// Joins a shared group: one whose members divide the partitions of their topics among them.
+    /// Joins a group of the new protocol: one whose members divide the partitions of their topics
+    /// among them.
     ///
     /// # Errors
     /// `unknown_topic`; `group_in_use` while the group has a

@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 /// ones. Once one is refused with a retryable error, all later ones are refused too, so none
 /// overtakes it. The sender begins a new chain when it has all replies. Clones share the state.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Chain(Arc<State>);
+pub struct Chain(Arc<ChainOutcome>);
 
 #[derive(Debug, Default, PartialEq)]
-struct State {
+struct ChainOutcome {
     term: OnceLock<Term>,
     refusal: OnceLock<ErrorDetail>,
 }

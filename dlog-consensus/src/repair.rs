@@ -47,7 +47,7 @@ pub(crate) enum Next {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum RequestPhase {
     /// The next request may be sent at this tick or later.
     Waits(u64),
     Asked {
@@ -63,7 +63,7 @@ enum State {
 struct UnderWay {
     fault: Fault,
     place: RepairPlace,
-    state: State,
+    state: RequestPhase,
     /// Members that don't have the next entry.
     no: BTreeSet<ReplicaId>,
     lost: bool,
@@ -109,7 +109,7 @@ impl Repair {
             };
             if !self.faults.values().any(overlaps) {
                 let key = (fault.segment, fault.generation, fault.position);
-                let state = State::Waits(0);
+                let state = RequestPhase::Waits(0);
                 let no = BTreeSet::new();
                 let turn = self.faults.len();
                 self.faults.insert(
@@ -127,7 +127,8 @@ impl Repair {
             (fault.before.next_offset < log_start && fault.next_offset <= log_start)
                 || fault.last <= floor
         };
-        self.faults.retain(|_, one| !is_below(&one.fault) || matches!(one.state, State::Writes(_)));
+        self.faults
+            .retain(|_, one| !is_below(&one.fault) || matches!(one.state, RequestPhase::Writes(_)));
     }
 
     /// Whether anything is damaged.
@@ -161,8 +162,8 @@ impl Repair {
         self.ticks += 1;
         let ticks = self.ticks;
         for one in self.faults.values_mut() {
-            if matches!(one.state, State::Asked { until, .. } if until <= ticks) {
-                one.state = State::Waits(ticks);
+            if matches!(one.state, RequestPhase::Asked { until, .. } if until <= ticks) {
+                one.state = RequestPhase::Waits(ticks);
             }
         }
     }
@@ -176,7 +177,7 @@ impl Repair {
         let mut due = Vec::new();
         for (key, one) in &self.faults {
             // Only one fault is repaired at a time.
-            let State::Waits(from) = one.state else { return None };
+            let RequestPhase::Waits(from) = one.state else { return None };
             if from <= self.ticks {
                 due.push((from, *key));
             }
@@ -192,7 +193,7 @@ impl Repair {
         for (_, key) in due {
             let one = self.faults.get_mut(&key).expect("just seen");
             if one.fault.before.index == one.fault.last {
-                one.state = State::Writes(None);
+                one.state = RequestPhase::Writes(None);
                 let part = Part { fault: one.fault, place: one.place, frames: Vec::new() };
                 return Some(Next::Write(part));
             }
@@ -201,12 +202,12 @@ impl Repair {
             if asked.is_empty() {
                 one.lost = true;
                 one.no.clear();
-                one.state = State::Waits(self.ticks + AGAIN_TICKS);
+                one.state = RequestPhase::Waits(self.ticks + AGAIN_TICKS);
                 continue;
             }
             one.turn += 1;
             let peer = asked[one.turn % asked.len()];
-            one.state = State::Asked { peer, until: self.ticks + ANSWER_TICKS };
+            one.state = RequestPhase::Asked { peer, until: self.ticks + ANSWER_TICKS };
             return Some(Next::Ask(Question {
                 to: peer,
                 after: one.place.point.index,
@@ -229,23 +230,23 @@ impl Repair {
         entries: Option<Vec<WireEntry>>,
     ) -> Result<Option<Part>, Refusal> {
         let asked = |one: &&mut UnderWay| {
-            matches!(one.state, State::Asked { peer, .. } if peer == from)
+            matches!(one.state, RequestPhase::Asked { peer, .. } if peer == from)
                 && one.place.point.index == after
         };
         let one = self.faults.values_mut().find(asked).ok_or(Refusal::Unasked)?;
         let Some(entries) = entries.filter(|entries| !entries.is_empty()) else {
             one.no.insert(from);
-            one.state = State::Waits(0);
+            one.state = RequestPhase::Waits(0);
             return Ok(None);
         };
         match frames_of(log, one, entries) {
             Ok(frames) => {
-                one.state = State::Writes(Some(from));
+                one.state = RequestPhase::Writes(Some(from));
                 Ok(Some(Part { fault: one.fault, place: one.place, frames }))
             }
             Err(refusal) => {
                 one.no.insert(from);
-                one.state = State::Waits(0);
+                one.state = RequestPhase::Waits(0);
                 Err(refusal)
             }
         }
@@ -257,8 +258,8 @@ impl Repair {
         let key = (fault.segment, fault.generation, fault.position);
         let again = self.ticks + AGAIN_TICKS;
         let Some(one) = self.faults.get_mut(&key) else { return };
-        let State::Writes(from) = one.state else { return };
-        one.state = State::Waits(0);
+        let RequestPhase::Writes(from) = one.state else { return };
+        one.state = RequestPhase::Waits(0);
         match result {
             Ok(Repaired::Part(place)) => {
                 one.place = place;
@@ -274,10 +275,10 @@ impl Repair {
                 one.place = one.fault.start();
                 match from {
                     Some(from) => drop(one.no.insert(from)),
-                    None => one.state = State::Waits(again),
+                    None => one.state = RequestPhase::Waits(again),
                 }
             }
-            Err(_) => one.state = State::Waits(again),
+            Err(_) => one.state = RequestPhase::Waits(again),
         }
     }
 }

@@ -106,15 +106,15 @@ mutants! {
     RecoveryWithoutMarkers "recovery-without-markers" "Transactions that their coordinator has \
          forgotten stay open."
 
-    // Shared groups.
+    // Groups of the new protocol.
     CopyAtAnyEnd "copy-at-any-end" "A copied batch is appended although the log ends before the \
                                     expected offset."
     GapUnflagged "gap-unflagged" "A replica forgets that a copy has left a gap in its log."
     GrantBeforeRelease "grant-before-release" "A partition is granted before its last owner has \
          released it."
     GrantBeforeClassicRelease "grant-before-classic-release" "A partition is granted before a \
-         classic member of a shared group has released it."
-    CommitOfAnyEpoch "commit-of-any-epoch" "A member of a shared group may commit with any epoch."
+         classic member of a mixed group has released it."
+    CommitOfAnyEpoch "commit-of-any-epoch" "A member of the new protocol may commit with any epoch."
 
     // Queues.
     NextBeforeRun "next-before-run" "A queue's next offset is written before the jobs that it \

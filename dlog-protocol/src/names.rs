@@ -105,11 +105,11 @@ struct Names {
 
 struct Name {
     wanted: Instant,
-    state: watch::Sender<State>,
+    state: watch::Sender<LookupCache>,
 }
 
 #[derive(Default)]
-struct State {
+struct LookupCache {
     running_since: Option<Instant>,
     /// The result of the last lookup that succeeded.
     addresses: Vec<SocketAddr>,
@@ -118,7 +118,7 @@ struct State {
     error: Option<String>,
 }
 
-impl State {
+impl LookupCache {
     fn trouble(&self) -> Option<String> {
         let took = self.running_since.map_or(self.took, |since| since.elapsed().max(self.took));
         let slow =
@@ -150,7 +150,7 @@ impl Names {
         }
     }
 
-    fn want(&self, host: &str) -> watch::Receiver<State> {
+    fn want(&self, host: &str) -> watch::Receiver<LookupCache> {
         let mut all = self.all();
         if all.len() >= NAMES_MAX && !all.contains_key(host) {
             let oldest =
@@ -165,13 +165,13 @@ impl Names {
     }
 
     /// Begins a lookup, unless one runs. The caller holds the lock.
-    fn begin(&self, host: &str, state: &watch::Sender<State>) {
+    fn begin(&self, host: &str, state: &watch::Sender<LookupCache>) {
         if state.borrow().running_since.is_some() {
             return;
         }
         let began = Instant::now();
         state.send_modify(|state| state.running_since = Some(began));
-        let end = move |state: &mut State, found: io::Result<Vec<SocketAddr>>| {
+        let end = move |state: &mut LookupCache, found: io::Result<Vec<SocketAddr>>| {
             (state.running_since, state.took) = (None, began.elapsed());
             state.error = found
                 .map(|addresses| state.addresses = addresses)

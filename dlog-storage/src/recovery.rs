@@ -214,7 +214,7 @@ pub(crate) fn named_tables(checkpoint: &Checkpoint) -> NamedTables {
 }
 
 /// A shard's files as the start found them.
-struct Found {
+struct FilesAtStart {
     checkpoint: Checkpoint,
     /// The producer tables that the other checkpoint names.
     other_producers: NamedTables,
@@ -225,7 +225,7 @@ struct Found {
 
 enum Look {
     Fresh { leftovers: Vec<u64> },
-    Used(Box<Found>),
+    Used(Box<FilesAtStart>),
 }
 
 /// A recovered shard.
@@ -326,7 +326,7 @@ fn look<D: Disk>(
         (SlotState::Good(a), SlotState::Good(b)) => {
             let (checkpoint, other) = if newest == Slot::A { (*a, *b) } else { (*b, *a) };
             let other_producers = named_tables(&other);
-            Ok(Look::Used(Box::new(Found { checkpoint, other_producers, slots, files })))
+            Ok(Look::Used(Box::new(FilesAtStart { checkpoint, other_producers, slots, files })))
         }
         (SlotState::Good(good), other) | (other, SlotState::Good(good)) => {
             if let SlotState::Bad(why) = other {
@@ -337,7 +337,12 @@ fn look<D: Disk>(
                 );
             }
             let other_producers = BTreeMap::new();
-            Ok(Look::Used(Box::new(Found { checkpoint: *good, other_producers, slots, files })))
+            Ok(Look::Used(Box::new(FilesAtStart {
+                checkpoint: *good,
+                other_producers,
+                slots,
+                files,
+            })))
         }
         (a, b) => {
             let why = [a, b].into_iter().filter_map(|state| match state {
@@ -380,7 +385,7 @@ fn scan<D: Disk>(
     disk: &D,
     paths: &ShardPaths,
     identity: (ClusterId, ShardId),
-    found: &Found,
+    found: &FilesAtStart,
     visit: &mut dyn FnMut(GroupAt, &[ReplicaWrite]),
 ) -> Result<JournalScan, StorageError> {
     files::refuse_foreign(disk, paths, identity, &found.files)?;
@@ -445,7 +450,7 @@ pub(crate) fn recover<D: Disk>(
     let start = JournalStart { old, spare, generation, last_number, last_crc, first: false };
     let journal =
         Journal::start(disk.clone(), &paths.journal, identity.0, identity.1, options, start)?;
-    let Found { checkpoint, other_producers, slots, .. } = found;
+    let FilesAtStart { checkpoint, other_producers, slots, .. } = found;
     Ok(Recovered {
         journal,
         slots,

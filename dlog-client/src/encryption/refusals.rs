@@ -54,16 +54,16 @@ impl Refusal {
 
 /// At most one refusal for each partition. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Refusals(Arc<Mutex<State>>);
+pub(crate) struct Refusals(Arc<Mutex<Noted>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct Noted {
     noted: BTreeMap<Partition, Refusal>,
     new: BTreeSet<Partition>,
 }
 
 impl Refusals {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, Noted> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,4 +1,4 @@
-//! [`Member`]: the decisions of a shared group's member, without sockets, tasks and clocks.
+//! [`Member`]: the decisions of a member of the new protocol, without sockets, tasks and clocks.
 //!
 //! ```text
 //! granted ─► Starting ─► Reading ─► Revoked ─► Finishing ─► Releasing ─► released

@@ -1,4 +1,4 @@
-//! [`SharedOptions`]: what a member of a shared group reads.
+//! [`SharedOptions`]: what a member of a group of the new protocol reads.
 
 use crate::consumer::{ConsumerOptions, OnGap, ReadLevel, Start};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! The commands about consumer groups.
 
-/// Sets how long the members of a shared group may be silent. Level 6.
+/// Sets how long the members of a group of the new protocol may be silent. Level 6.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SetGroupSession {
     #[prost(string, tag = "1")]

@@ -24,12 +24,12 @@ pub(super) struct Waits {
     lagging: BTreeMap<ReplicaId, LogIndex>,
     /// While a node catches up on some logs, its disk has no room for the acks of others.
     catching_up: BTreeSet<NodeId>,
-    returns: BTreeMap<NodeId, Returns>,
+    returns: BTreeMap<NodeId, LeadershipBackoff>,
 }
 
 /// The leaderships that this node has returned to one peer.
 #[derive(Clone, Debug, Default)]
-struct Returns {
+struct LeadershipBackoff {
     /// Those since its last loss, each with the last term in which this node led.
     logs: BTreeMap<LogId, Term>,
     last_at: MonotonicTime,

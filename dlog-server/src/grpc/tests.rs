@@ -229,7 +229,7 @@ async fn a_stream_at_the_tail_goes_on() {
 }
 
 #[tokio::test]
-async fn only_the_leader_says_that_there_is_nothing() {
+async fn only_the_leader_returns_offset_out_of_range() {
     let node = TestNode::start().await;
     append(&node, 5, 1).await;
     let beyond = ConsumeRequest { max_wait_ms: 20, ..from(9) };

@@ -58,12 +58,12 @@ struct Files<D: Disk> {
 struct Slot<D: Disk> {
     number: u64,
     path: Arc<str>,
-    state: Mutex<State<D::File>>,
+    state: Mutex<HandleSlot<D::File>>,
 }
 
 /// Invariant: a file with unsynced bytes is open, because the system may forget the write error of
 /// a closed file.
-struct State<F> {
+struct HandleSlot<F> {
     file: Option<Arc<F>>,
     /// Whether the file was used since the last attempt to close it.
     used: bool,
@@ -126,7 +126,7 @@ impl<D: Disk> BoundedDisk<D> {
     ) -> io::Result<BoundedFile<D>> {
         let path: Arc<str> = Arc::from(path);
         let state =
-            State { file: None, used: false, unsynced: false, nameless: false, failed: None };
+            HandleSlot { file: None, used: false, unsynced: false, nameless: false, failed: None };
         let slot = {
             let mut files = lock(&self.shared.files);
             files.next += 1;
@@ -149,7 +149,7 @@ impl<D: Disk> Shared<D> {
     fn open(
         &self,
         slot: &Arc<Slot<D>>,
-        state: &mut State<D::File>,
+        state: &mut HandleSlot<D::File>,
         open: impl Fn(&D) -> io::Result<D::File>,
     ) -> io::Result<Arc<D::File>> {
         while lock(&self.files).open.len() >= self.open_max && self.close_one() {}
@@ -353,7 +353,7 @@ impl<D: Disk> BoundedFile<D> {
         Ok(file)
     }
 
-    fn used(&self, state: &mut State<D::File>) -> io::Result<Arc<D::File>> {
+    fn used(&self, state: &mut HandleSlot<D::File>) -> io::Result<Arc<D::File>> {
         let Some(file) = &state.file else {
             return self.shared.open(&self.slot, state, |disk| disk.open(&self.slot.path));
         };

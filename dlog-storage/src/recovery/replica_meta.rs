@@ -126,7 +126,8 @@ impl ReplicaMeta {
                     let start = self.local_start;
                     let known = self.producers_newest;
                     return Err(format!(
-                        "producers as of {index}, local start {start}, known as of {known:?}"
+                        "the producer snapshot {index} is before the log's start {start} \
+                         or the last snapshot {known:?}"
                     ));
                 }
                 self.label_producers(*index);

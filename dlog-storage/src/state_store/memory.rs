@@ -16,12 +16,12 @@ pub struct MemoryStateStore {
 
 #[derive(Debug, Default)]
 struct Inner {
-    now: State,
-    synced: State,
+    now: StoreContents,
+    synced: StoreContents,
 }
 
 #[derive(Clone, Debug, Default)]
-struct State {
+struct StoreContents {
     entries: BTreeMap<Vec<u8>, Bytes>,
     applied: LogIndex,
     origin: Option<Bytes>,
@@ -89,7 +89,7 @@ impl StateStore for MemoryStateStore {
         let mut inner = lock(&self.inner);
         check_rises(inner.now.applied, applied)?;
         let entries = entries.into_iter().map(|(key, value)| (key, Bytes::from(value))).collect();
-        inner.now = State { entries, applied, origin: Some(origin) };
+        inner.now = StoreContents { entries, applied, origin: Some(origin) };
         inner.synced = inner.now.clone();
         Ok(())
     }

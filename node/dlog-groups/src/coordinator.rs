@@ -1,13 +1,14 @@
 //! [`Coordinator`]: all groups and transactional ids of one log.
 
+mod consumer_groups;
 mod expiry;
 mod mixing;
 mod offsets;
 mod queueing;
-mod sharing;
 
 use crate::changes::Change;
 use crate::consumer_format;
+use crate::consumer_group::ConsumerGroup;
 use crate::error::GroupError;
 use crate::group::{Answers, Caller, Group, SOLE_READER};
 use crate::machine::{Environment, Machine, Now, StateView, Topics};
@@ -16,7 +17,6 @@ use crate::request::{
     Answer, CONSUMER, Join, Leaver, Listed, Membership, NAME_BYTES_MAX, Outcome, Partition,
     PhaseName, Request,
 };
-use crate::shared::SharedGroup;
 use crate::staging::Staging;
 use crate::state::{GROUPS, GroupValue, group_key, offset_key, offsets_prefix};
 use crate::transactions::{self, Transactions};
@@ -37,12 +37,12 @@ const STEP_EVERY: Duration = Duration::from_millis(500);
 /// The groups and transactional ids of one log, while this node leads it. The simulator makes
 /// `EPOCH_MAX` small, so that a short run reaches it.
 pub struct Coordinator<C, const EPOCH_MAX: i16 = { transactions::EPOCH_MAX }> {
-    /// The classic groups. No name is in `shared` or `queues` too.
+    /// The classic groups. No name is in `consumer_groups` or `queues` too.
     groups: BTreeMap<String, Group<C>>,
-    shared: BTreeMap<String, SharedGroup>,
-    heard: Vec<sharing::Heard<C>>,
-    /// The keys of shared members that an interrupted conversion has left. The first step deletes
-    /// them.
+    consumer_groups: BTreeMap<String, ConsumerGroup>,
+    heard: Vec<consumer_groups::Heard<C>>,
+    /// The keys of members of the new protocol that an interrupted conversion has left. The first
+    /// step deletes them.
     left_over: Vec<Change>,
     /// `None` before the first step.
     topics: Option<Arc<dyn Topics>>,
@@ -79,7 +79,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         let transactions = Transactions::load(now, state, EPOCH_MAX)?;
         let mut coordinator = Coordinator {
             groups,
-            shared: BTreeMap::new(),
+            consumer_groups: BTreeMap::new(),
             heard: Vec::new(),
             left_over: Vec::new(),
             topics: None,
@@ -204,7 +204,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
         self.staging.finish(at, outcome);
         let pause = Some(at.since(self.stepped)).filter(|pause| *pause >= STEP_EVERY + PAUSE_MIN);
         self.stepped = at;
-        self.finish_shared(now, pause, outcome);
+        self.finish_heartbeats(now, pause, outcome);
         self.finish_queues(now, pause, outcome);
         for (name, group) in &mut self.groups {
             if let Some(pause) = pause {
@@ -230,14 +230,14 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
     }
 
     fn next_step(&self) -> Option<MonotonicTime> {
-        let of_shared = self.shared.values().map(SharedGroup::next_tick);
+        let of_consumer_groups = self.consumer_groups.values().map(ConsumerGroup::next_tick);
         let of_queues = self.queues.values().filter_map(|queue| queue.next_tick);
         let of_queues = of_queues.chain(self.stored_queues.as_ref().map(|_| self.stepped));
         let of_groups = self
             .groups
             .values()
             .filter_map(Group::next_tick)
-            .chain(of_shared)
+            .chain(of_consumer_groups)
             .chain(of_queues)
             .min();
         let of_groups = of_groups.map(|due| due.min(self.stepped.plus(STEP_EVERY)));
@@ -257,7 +257,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Machine for Coordinator<C, EPOCH_MAX> {
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     /// The number of its groups and queues.
     pub fn group_count(&self) -> usize {
-        self.groups.len() + self.shared.len() + self.queues.len()
+        self.groups.len() + self.consumer_groups.len() + self.queues.len()
     }
 
     /// Returns a group that the caller may change.
@@ -271,7 +271,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let name = join.group.clone();
         let error = match () {
             () if !is_name(&name) => GroupError::InvalidName,
-            () if self.shared.contains_key(&name) => GroupError::Shared,
+            () if self.consumer_groups.contains_key(&name) => GroupError::NewProtocol,
             () if self.queues.contains_key(&name) => GroupError::Queue,
             () if !join.member.is_empty() && !self.groups.contains_key(&name) => {
                 GroupError::UnknownMember
@@ -294,7 +294,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         leaver: &Leaver,
         outcome: &mut Outcome<C>,
     ) -> Result<(), GroupError> {
-        match self.shared.get_mut(name) {
+        match self.consumer_groups.get_mut(name) {
             Some(group) => group.leave(now.expiry_base_ms(), leaver, &mut outcome.changes),
             None => self.touch(name).ok_or(GroupError::UnknownMember)?.leave(
                 now.monotonic,
@@ -310,15 +310,15 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             kind: group.kind().to_owned(),
             phase: group.phase(),
             members: group.len(),
-            is_shared: false,
+            has_new_protocol: false,
             is_queue: false,
         };
-        let shared = |(name, group): (&String, &SharedGroup)| Listed {
+        let of_new_protocol = |(name, group): (&String, &ConsumerGroup)| Listed {
             group: name.clone(),
             kind: CONSUMER.to_owned(),
             phase: group.phase(),
             members: group.len(),
-            is_shared: true,
+            has_new_protocol: true,
             is_queue: false,
         };
         let queue = |(name, queue): (&String, &Queue)| Listed {
@@ -326,16 +326,18 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             kind: dlog_core::queue::KIND.to_owned(),
             phase: queue.phase(),
             members: queue.members(),
-            is_shared: false,
+            has_new_protocol: false,
             is_queue: true,
         };
-        let groups = self.groups.iter().map(listed).chain(self.shared.iter().map(shared));
+        let groups =
+            self.groups.iter().map(listed).chain(self.consumer_groups.iter().map(of_new_protocol));
         Answer::Groups(groups.chain(self.queues.iter().map(queue)).collect())
     }
 
     fn describe(&self, name: &str) -> Result<Answer, GroupError> {
         let described = self.groups.get(name).map(Group::describe);
-        let described = described.or_else(|| self.shared.get(name).map(SharedGroup::describe));
+        let described =
+            described.or_else(|| self.consumer_groups.get(name).map(ConsumerGroup::describe));
         let described = described.or_else(|| self.queues.get(name).map(Queue::describe));
         described.map(Answer::Described).ok_or(GroupError::UnknownGroup)
     }
@@ -346,7 +348,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         name: &str,
         changes: &mut Vec<Change>,
     ) -> Result<(), GroupError> {
-        if self.shared.contains_key(name)
+        if self.consumer_groups.contains_key(name)
             || self.groups.get(name).ok_or(GroupError::UnknownGroup)?.phase() != PhaseName::Empty
         {
             return Err(GroupError::HasMembers);
@@ -426,7 +428,11 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 .filter_map(|bytes| consumer_format::topics(bytes))
                 .flatten()
                 .collect()),
-            None => self.shared.get(name).map(SharedGroup::topics).ok_or(GroupError::UnknownGroup),
+            None => self
+                .consumer_groups
+                .get(name)
+                .map(ConsumerGroup::topics)
+                .ok_or(GroupError::UnknownGroup),
         }
     }
 }
@@ -440,7 +446,7 @@ pub fn list_stored<C: Caller>(
 ) -> Option<Answer> {
     let mut coordinator = Coordinator::<C>::load(now.monotonic, state).ok()?;
     let mut outcome = Outcome::default();
-    coordinator.finish_shared(now, None, &mut outcome);
+    coordinator.finish_heartbeats(now, None, &mut outcome);
     coordinator.take(now, state, request, caller, &mut outcome);
     outcome.answers.pop()?.1.ok()
 }

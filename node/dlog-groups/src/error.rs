@@ -22,7 +22,8 @@ pub enum GroupError {
     OldGeneration,
     #[error("the member's epoch is not its current one; it may have lost partitions")]
     OldEpoch,
-    /// A classic member of a shared group commits for a partition that it doesn't have.
+    /// A classic member of a group of the new protocol commits for a partition that it doesn't
+    /// have.
     #[error("the member doesn't own the partition; it has to join again")]
     NotOwner,
     #[error(
@@ -30,7 +31,7 @@ pub enum GroupError {
     )]
     InstanceInUse,
     /// The group rebalances, so the member has to join again.
-    #[error("the group's members are joining again")]
+    #[error("the group is rebalancing")]
     Rebalancing,
     #[error("the member has no assignment protocol in common with the group's other members")]
     Protocol,
@@ -40,7 +41,7 @@ pub enum GroupError {
     /// The ids, protocols and assignments of the group's members take too many bytes.
     #[error(
         "the group is full: its members' ids and metadata may take 1.5 MiB, and less than 2 MiB \
-         with assignments; in a shared group 512 KiB and 100,000 partitions each, and 8 MiB \
+         with assignments; in the new protocol 512 KiB and 100,000 partitions each, and 8 MiB \
          together"
     )]
     Full,
@@ -57,12 +58,12 @@ pub enum GroupError {
         "the group's members share its partitions; join them with --share or a SharedConsumer, or \
          stop them first"
     )]
-    Shared,
+    NewProtocol,
     #[error(
         "the group has a reader without --share, or members of Kafka's classic protocol; stop them \
          first"
     )]
-    NotShared,
+    ClassicProtocol,
     #[error("the metadata of a position has at most {} bytes", crate::request::METADATA_BYTES_MAX)]
     Metadata,
     /// The group can't be deleted yet.

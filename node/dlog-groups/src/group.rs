@@ -219,7 +219,7 @@ impl<C: Caller> Group<C> {
             host: member.host.clone(),
             metadata: member.metadata(&self.protocol).cloned().unwrap_or_default(),
             assignment: member.assignment.clone(),
-            shared: None,
+            new_protocol: None,
         };
         let chosen = matches!(self.phase, Phase::Completing { .. } | Phase::Stable);
         Described {

@@ -43,11 +43,11 @@ pub use request::{
 pub use stored::{Delay, Dropped, Failure, definitions};
 
 use crate::changes::Change;
+use crate::consumer_group::LEAVES;
 use crate::error::GroupError;
 use crate::machine::Now;
 use crate::message::Message;
 use crate::request::{CommittedOffset, Described, Partition, PhaseName};
-use crate::shared::LEAVES;
 use allowance::{Fill, QUEUE_DEAD_RANGES_MAX};
 use countdown::Countdown;
 use dlog_core::queue::rules::check_definition;

@@ -1,8 +1,8 @@
 //! The requests to a coordinator, and its answers.
 
+use crate::consumer_group::{Assignment, Beat, MemberState, Subscription};
 use crate::error::GroupError;
 use crate::queue;
-use crate::shared::{Assignment, Beat, MemberState, Subscription};
 use crate::transactions::{self, TransactionError};
 use bytes::Bytes;
 use dlog_core::transaction::{CheckId, InTransaction, Marker, ProducerEpoch};
@@ -10,7 +10,7 @@ use dlog_core::{LogIndex, MonotonicTime, Offset, PartitionIndex, TopicId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The protocol type of Kafka's consumers, and of shared groups.
+/// The protocol type of Kafka's consumers, and of groups of the new protocol.
 pub const CONSUMER: &str = "consumer";
 /// The most bytes of a group's name.
 pub const NAME_BYTES_MAX: usize = 1024;
@@ -33,7 +33,7 @@ pub enum Request {
     Heartbeat(Membership),
     /// Follows a [`Request::Heartbeat`] that got [`Answer::Outdated`].
     Rights(Rights),
-    /// A member of a shared group joins, asks for its partitions, or leaves.
+    /// A member of a group of the new protocol joins, asks for its partitions, or leaves.
     Beat(Box<Beat>),
     /// Removes members from the group.
     Leave { group: String, members: Vec<Leaver> },
@@ -118,11 +118,12 @@ pub struct Join {
     /// A unique id for a new member. The caller draws it at random, since this crate is
     /// deterministic.
     pub fresh_id: String,
-    /// The topics of its subscription that it may not read. They count only in a shared group.
+    /// The topics of its subscription that it may not read. They count only in a group of the new
+    /// protocol.
     pub forbidden: BTreeSet<String>,
 }
 
-/// What a classic member of a shared group may not read.
+/// What a classic member of a group of the new protocol may not read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rights {
     pub group: String,
@@ -184,7 +185,7 @@ impl Request {
     pub fn may_make_group(&self) -> bool {
         match self {
             Request::Join(join) => join.member.is_empty(),
-            Request::Beat(beat) => beat.epoch == crate::shared::JOINS,
+            Request::Beat(beat) => beat.epoch == crate::consumer_group::JOINS,
             Request::Commit(commit) | Request::Stage { commit, .. } => commit.from.generation < 0,
             Request::Queue(request) => matches!(**request, crate::queue::Request::Configure(_)),
             _ => false,
@@ -313,7 +314,7 @@ pub struct Listed {
     pub kind: String,
     pub phase: PhaseName,
     pub members: usize,
-    pub is_shared: bool,
+    pub has_new_protocol: bool,
     pub is_queue: bool,
 }
 
@@ -322,7 +323,8 @@ pub struct Listed {
 pub enum PhaseName {
     /// It has no members.
     Empty,
-    /// Members join, in a new group or a rebalance. In a shared group, partitions move.
+    /// Members join, in a new group or a rebalance. In a group of the new protocol, partitions
+    /// move.
     Preparing,
     /// The leader assigns the partitions.
     Completing,
@@ -357,20 +359,21 @@ pub struct Described {
 }
 
 impl Described {
-    pub fn is_shared(&self) -> bool {
-        self.queue_topics.is_none() && self.members.iter().any(|member| member.shared.is_some())
+    pub fn has_new_protocol(&self) -> bool {
+        self.queue_topics.is_none()
+            && self.members.iter().any(|member| member.new_protocol.is_some())
     }
 
     /// The names of the topics that its members subscribe to, and those of a queue.
     pub fn topics(&self) -> std::collections::BTreeSet<String> {
-        let of_member = |member: &DescribedMember| match &member.shared {
+        let of_member = |member: &DescribedMember| match &member.new_protocol {
             None if [CONSUMER, crate::group::SOLE_READER].contains(&self.kind.as_str()) => {
                 crate::consumer_format::topics(&member.metadata).unwrap_or_default()
             }
             _ => Vec::new(),
         };
-        let shared = self.members.iter().filter_map(|member| member.shared.as_ref());
-        let mut topics = crate::shared::topics_of(shared.map(|it| &it.subscription));
+        let states = self.members.iter().filter_map(|member| member.new_protocol.as_ref());
+        let mut topics = crate::consumer_group::topics_of(states.map(|it| &it.subscription));
         topics.extend(self.members.iter().flat_map(of_member));
         topics.extend(self.queue_topics.iter().flatten().cloned());
         topics
@@ -391,6 +394,6 @@ pub struct DescribedMember {
     pub metadata: Bytes,
     /// Its assignment, in the protocol's own format.
     pub assignment: Bytes,
-    /// In a shared group, this takes the place of `metadata` and `assignment`.
-    pub shared: Option<MemberState>,
+    /// In a group of the new protocol, this takes the place of `metadata` and `assignment`.
+    pub new_protocol: Option<MemberState>,
 }

@@ -1,11 +1,10 @@
 //! The keys and values that a coordinator stores. The values are protobuf.
 //!
-//! | key | value |
-//! |---|---|
-//! | `group/` and the group's name | the group: [`GroupValue`] |
-//! | `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) | [`OffsetValue`] |
-//! | `staged/`, the same with a producer id (i64 BE) before the topic id | [`StagedValue`] |
-//! | `member/`, the name's length, the name, the member's id | a shared group's member: `shared/member.rs` |
+//! | key | value | |---|---| | `group/` and the group's name | the group: [`GroupValue`] | |
+//! `position/`, the name's length (u16 BE), the name, topic id (u64 BE), partition (u32 BE) |
+//! [`OffsetValue`] | | `staged/`, the same with a producer id (i64 BE) before the topic id |
+//! [`StagedValue`] | | `member/`, the name's length, the name, the member's id | a member of the
+//! new protocol: `consumer_group/member.rs` |
 //!
 //! `transactions/stored.rs` has the keys of transactional ids, and `queue/stored.rs` those of
 //! queues.

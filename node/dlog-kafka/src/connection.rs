@@ -49,7 +49,7 @@ pub(super) struct Session {
     /// Whether the last records were read from memory. The next ones are then looked for there
     /// first.
     pub(super) reads_memory: bool,
-    pub(super) referrals: super::elsewhere::Referrals,
+    pub(super) referrals: super::redirect::Referrals,
     pub(super) redirects: super::fetch::Redirects,
     pub(super) fetch: Option<Box<super::fetch::FetchSession>>,
     pub(super) order: order::Order,

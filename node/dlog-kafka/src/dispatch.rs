@@ -65,7 +65,7 @@ pub async fn answer(
     request: Request,
 ) -> Result<Option<(EncodedResponse, Reservation)>, Fault> {
     session.referrals.note_request(broker);
-    super::elsewhere::check_current(broker, request.key()).await?;
+    super::redirect::check_current(broker, request.key()).await?;
     let mut memory = broker.context().memory().answers.reservation();
     loop {
         let Some(answer) = handle(broker, session, address, request.clone(), &mut memory).await?

@@ -1,5 +1,5 @@
 //! The settings of a group, which Kafka's requests treat like those of a topic: the session timeout
-//! of a shared group, and all of a queue's. Kafka's others have `fixed` values.
+//! of a group of the new protocol, and all of a queue's. Kafka's others have `fixed` values.
 
 mod fixed;
 

@@ -2,12 +2,12 @@
 
 pub mod commits;
 pub mod committed_offsets;
+pub mod consumer_group_describe;
+pub mod consumer_group_heartbeat;
 pub mod find_coordinator;
 pub mod listing;
 pub mod membership;
 mod pattern;
-pub mod shared_describe;
-pub mod shared_heartbeat;
 
 use super::{Broker, transactions};
 use dlog_core::error::{ErrorCode, ErrorDetail};
@@ -92,12 +92,13 @@ fn description_bytes(answer: &Answer) -> usize {
                 group.members.iter().map(|member| member.member.len() + member.client.len());
             let blobs =
                 group.members.iter().map(|member| member.metadata.len() + member.assignment.len());
-            let shared = group.members.iter().flat_map(|member| &member.shared).map(|member| {
-                let elements =
-                    member.subscription.names.len() + member.owned.len() + member.target.len();
-                member.subscription.pattern.len() + elements * OFFSET_BYTES
-            });
-            group.members.len() * ELEMENT_BYTES + texts.chain(blobs).chain(shared).sum::<usize>()
+            let assigned =
+                group.members.iter().flat_map(|member| &member.new_protocol).map(|member| {
+                    let elements =
+                        member.subscription.names.len() + member.owned.len() + member.target.len();
+                    member.subscription.pattern.len() + elements * OFFSET_BYTES
+                });
+            group.members.len() * ELEMENT_BYTES + texts.chain(blobs).chain(assigned).sum::<usize>()
         }
         Answer::Offsets(offsets) => offsets_bytes(offsets),
         Answer::StableOffsets { offsets, unstable } => {
@@ -125,7 +126,7 @@ pub(super) fn not_here(error: &ErrorDetail) -> ResponseError {
 /// As [`number`]. A member that waits for those of the other protocol says nothing, so the log
 /// does.
 fn refusal_of_join(broker: &Broker, group: &str, error: &GroupError) -> ResponseError {
-    if matches!(error, GroupError::Shared | GroupError::NotShared)
+    if matches!(error, GroupError::NewProtocol | GroupError::ClassicProtocol)
         && let Some(times) = broker.context().warns(&format!("a member of {group} waits"))
     {
         let group = &*dlog_core::text::escape(group);
@@ -145,7 +146,9 @@ pub(super) fn number(error: &GroupError) -> ResponseError {
         GroupError::UnknownGroup => ResponseError::GroupIdNotFound,
         // Every library tries again, so a member takes over when the last of the other protocol has
         // left.
-        GroupError::Shared | GroupError::NotShared => ResponseError::CoordinatorLoadInProgress,
+        GroupError::NewProtocol | GroupError::ClassicProtocol => {
+            ResponseError::CoordinatorLoadInProgress
+        }
         GroupError::UnknownMember => ResponseError::UnknownMemberId,
         GroupError::IdRequired(_) => ResponseError::MemberIdRequired,
         GroupError::Fenced => ResponseError::FencedInstanceId,

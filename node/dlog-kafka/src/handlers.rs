@@ -3,7 +3,8 @@
 use super::connection::Session;
 use super::groups::membership::{self, Client};
 use super::groups::{
-    self, commits, committed_offsets, find_coordinator, shared_describe, shared_heartbeat,
+    self, commits, committed_offsets, consumer_group_describe, consumer_group_heartbeat,
+    find_coordinator,
 };
 use super::queues::{self, fetch as share_fetch};
 use super::repeats::Distinct;
@@ -62,7 +63,7 @@ pub async fn handle(
         }
         ApiKey::InitProducerId => reply!(request, it => {
             let answer = steps::init(&call, &it).await;
-            super::elsewhere::check_repeatable(broker, answer.error_code).map(|()| answer)?
+            super::redirect::check_repeatable(broker, answer.error_code).map(|()| answer)?
         }),
         ApiKey::AddPartitionsToTxn => {
             reply!(request, it.distinct => steps::add_partitions(&call, it).await)
@@ -180,10 +181,10 @@ async fn handle_group(
         }
         ApiKey::ConsumerGroupHeartbeat => {
             let name = &request.client_id().unwrap_or_default().to_owned();
-            reply!(request, it => shared_heartbeat::answer(broker, Client { name, address }, it, version).await)
+            reply!(request, it => consumer_group_heartbeat::answer(broker, Client { name, address }, it, version).await)
         }
         ApiKey::ConsumerGroupDescribe => {
-            reply!(request, it.distinct => shared_describe::answer(broker, it).await)
+            reply!(request, it.distinct => consumer_group_describe::answer(broker, it).await)
         }
         ApiKey::SyncGroup => reply!(request, it => membership::sync(broker, it, version).await),
         ApiKey::Heartbeat => reply!(request, it => membership::heartbeat(broker, it).await),

@@ -73,7 +73,7 @@ pub async fn answer(
             let response = ListOffsetsPartitionResponse::default()
                 .with_partition_index(partition.partition_index);
             partitions.push(match found {
-                Ok(Some(Found { offset, time, term })) => {
+                Ok(Some(TimedOffset { offset, time, term })) => {
                     let epoch =
                         if version >= EPOCHS_SINCE { term.map_or(-1, errors::epoch) } else { -1 };
                     response
@@ -123,7 +123,7 @@ fn ask(
 }
 
 /// An offset in a log, with the record's time stamp if it is a record's.
-struct Found {
+struct TimedOffset {
     offset: Offset,
     time: TimestampMs,
     term: Option<Term>,
@@ -135,7 +135,7 @@ impl Asked {
         what: i64,
         isolation: Isolation,
         deadline: Instant,
-    ) -> Result<Option<Found>, ErrorDetail> {
+    ) -> Result<Option<TimedOffset>, ErrorDetail> {
         let Asked { replica, end, term } = self;
         let mut end = replica.end_as_leader(end, term, deadline).await?;
         // A new log has no term of its own until the leader's first entry is written.
@@ -143,7 +143,7 @@ impl Asked {
         if isolation == Isolation::Committed {
             end = replica.stable_end(end, deadline).await?;
         }
-        let place = |offset, term| Ok(Some(Found { offset, time: TimestampMs::NONE, term }));
+        let place = |offset, term| Ok(Some(TimedOffset { offset, time: TimestampMs::NONE, term }));
         let at =
             async |offset| place(offset, replica.term_of(offset, deadline).await?.or(first_term));
         let query = match what {
@@ -163,9 +163,9 @@ impl Asked {
             let TimeQuery::AtOrAfter(at) = query else { return Ok(None) };
             // Kafka would find a marker of that time, and Spark fails without an offset.
             let marker = reader.last_marker_time(end).await?.filter(|time| *time >= at);
-            return Ok(marker.map(|time| Found { offset: end, time, term: Some(term) }));
+            return Ok(marker.map(|time| TimedOffset { offset: end, time, term: Some(term) }));
         };
         let (time, term) = reader.stamps_of(offset, end).await?.unzip();
-        Ok(Some(Found { offset, time: time.unwrap_or(TimestampMs::NONE), term }))
+        Ok(Some(TimedOffset { offset, time: time.unwrap_or(TimestampMs::NONE), term }))
     }
 }

@@ -1,8 +1,8 @@
 //! Metadata: lists nodes, topics, and the partitions' leaders and replicas. Clients connect to the
 //! addresses in this answer.
 
-use super::elsewhere::{Referral, Trouble};
 use super::errors::{self, KafkaError};
+use super::redirect::{Referral, Trouble};
 use super::request::Fault;
 use super::{Broker, authorized, topic_ids};
 use dlog_core::error::ErrorCode;

@@ -24,10 +24,10 @@ const NOTED_MAX: usize = 10_000;
 
 /// The unanswered and the refused batches of one connection.
 #[derive(Debug, Default)]
-pub struct Order(Mutex<State>);
+pub struct Order(Mutex<OpenRuns>);
 
 #[derive(Debug, Default)]
-struct State {
+struct OpenRuns {
     runs: BTreeMap<LogId, Run>,
     is_interrupted: bool,
     refused: BTreeMap<(LogId, i64, i16), RefusedBatch>,
@@ -51,7 +51,7 @@ struct RefusedBatch {
 }
 
 impl Order {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, OpenRuns> {
         self.0.lock().expect("no holder panics")
     }
 

@@ -63,14 +63,14 @@ struct Part {
     /// The error to return if the log doesn't know the producer, because an earlier batch must come
     /// first.
     waits: Option<i16>,
-    state: State,
+    state: BatchPhase,
 }
 
 #[expect(
     clippy::large_enum_variant,
     reason = "nearly every batch is sent, and a box would cost each an allocation"
 )]
-enum State {
+enum BatchPhase {
     Refused(Refusal),
     /// The batch, and whether its shard accepted it.
     Sent(Submission, Checked, Result<Submitted, ErrorDetail>),
@@ -277,7 +277,7 @@ async fn send(broker: &Broker, order: &Order, version: i16, mut submission: Subm
             hand_over(broker.context(), submission.clone(), checked.clone(), None, Some(chain));
         sent.inspect_err(|error| order.stop(log, error))
     });
-    Part { log: Some(log), producer, waits, state: State::Sent(submission, checked, sent) }
+    Part { log: Some(log), producer, waits, state: BatchPhase::Sent(submission, checked, sent) }
 }
 
 /// Returns the batch's header. A transactional batch must come with an id that the caller may use.
@@ -377,15 +377,15 @@ fn is_damaged(batch: &[u8]) -> bool {
 
 impl Part {
     fn refused(refusal: Refusal) -> Part {
-        Part { log: None, producer: None, waits: None, state: State::Refused(refusal) }
+        Part { log: None, producer: None, waits: None, state: BatchPhase::Refused(refusal) }
     }
 
     async fn answer(self, broker: &Broker, order: &Order, version: i16) -> Result<Acked, Refusal> {
         let log = self.log;
         let producer = self.producer;
         let mut answer = match self.state {
-            State::Refused(refusal) => Err(refusal),
-            State::Sent(submission, checked, sent) => {
+            BatchPhase::Refused(refusal) => Err(refusal),
+            BatchPhase::Sent(submission, checked, sent) => {
                 acked(broker, order, version, submission, checked, sent).await
             }
         };

@@ -71,7 +71,8 @@ pub fn survey<D: Disk>(
     };
     let mut states = states.unwrap_or_default();
     for shard in (0..identity.shards).map(ShardId) {
-        // Opening it would create it, and the node could then start and give its offsets again.
+        // Opening an empty shard would create its files, and the node could then start and give its
+        // offsets again.
         if is_shard_empty(disk, shard)? {
             report.is_damaged = true;
             continue;

@@ -17,7 +17,7 @@ fn warning(cluster: &Cluster, code: &str) -> Value {
 }
 
 #[test]
-fn warns_of_what_clients_and_disks_will_meet() {
+fn warns_of_low_disk_and_unreachable_address() {
     let turn = Turn::take("health-warnings");
     let mut cluster = Cluster::start(&turn, 1);
     let text = cluster.dlog(["cluster", "health"]).ok();

@@ -1,4 +1,4 @@
-"""Measures shared groups: `make bench SUITE=groups`. The arguments choose parts: `leave`, `settle`."""
+"""Measures the new protocol: `make bench SUITE=groups`. The arguments choose parts: `leave`, `settle`."""
 
 import asyncio
 import contextlib

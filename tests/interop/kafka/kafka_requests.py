@@ -25,7 +25,7 @@ def each(name, *inner):
     return {**fields(**{name: "[]Each"})[0], "fields": inner}
 
 
-# kafka-python doesn't describe the requests of shared groups and of queues.
+# kafka-python doesn't describe the requests of the new group protocol and of queues.
 HEARTBEAT = [
     *fields(GroupId="string", MemberId="string", MemberEpoch="int32", InstanceId="string", RackId="string"),
     *fields(RebalanceTimeoutMs="int32", SubscribedTopicNames="[]string"),

@@ -56,7 +56,7 @@ enum Stage {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum LetterStatus {
     /// It is another queue's, or no dead letter.
     Foreign,
     /// Another retry has it, or the queue doesn't allow its claim.
@@ -70,7 +70,7 @@ enum State {
 pub struct Redrive {
     action: Action,
     stage: Stage,
-    letters: Vec<(JobRange, State)>,
+    letters: Vec<(JobRange, LetterStatus)>,
 }
 
 impl Redrive {
@@ -83,7 +83,10 @@ impl Redrive {
             if is_own {
                 claims.push(pair(last_of(&covered), job));
             }
-            letters.push((covered, if is_own { State::Unclaimed } else { State::Foreign }));
+            letters.push((
+                covered,
+                if is_own { LetterStatus::Unclaimed } else { LetterStatus::Foreign },
+            ));
         }
         (Redrive { action, stage: Stage::Claiming, letters }, Step::Claim(claims))
     }
@@ -96,25 +99,25 @@ impl Redrive {
         for (covered, state) in &mut self.letters {
             let is_granted =
                 granted.contains(&key(covered)) || mutants::is(Mutant::LetterSentUnclaimed);
-            if *state == State::Unclaimed && is_granted {
-                *state = State::Claimed;
+            if *state == LetterStatus::Unclaimed && is_granted {
+                *state = LetterStatus::Claimed;
             }
         }
         if self.action == Action::Discard {
             return self.settle();
         }
         self.stage = Stage::Sending;
-        Step::Send(self.indexes(State::Claimed))
+        Step::Send(self.indexes(LetterStatus::Claimed))
     }
 
     /// Takes, for each letter of [`Step::Send`], whether its job was acknowledged.
     pub fn sent(&mut self, are_acknowledged: &[bool]) -> Step {
         assert_eq!(self.stage, Stage::Sending);
-        let indexes = self.indexes(State::Claimed);
+        let indexes = self.indexes(LetterStatus::Claimed);
         assert_eq!(indexes.len(), are_acknowledged.len(), "each letter has a result");
         for (index, is_acknowledged) in indexes.into_iter().zip(are_acknowledged) {
             if *is_acknowledged || mutants::is(Mutant::UnsentLetterSettled) {
-                self.letters[index].1 = State::Sent;
+                self.letters[index].1 = LetterStatus::Sent;
             }
         }
         self.settle()
@@ -124,13 +127,15 @@ impl Redrive {
         self.stage = Stage::Settling;
         let (own, change) = match self.action {
             // Passing other queues' letters needs no entry in the audit log, and no admin.
-            Action::Discard if !self.indexes(State::Claimed).is_empty() => {
-                (State::Claimed, LetterChange::Discard)
+            Action::Discard if !self.indexes(LetterStatus::Claimed).is_empty() => {
+                (LetterStatus::Claimed, LetterChange::Discard)
             }
-            _ => (State::Sent, LetterChange::Sent),
+            _ => (LetterStatus::Sent, LetterChange::Sent),
         };
-        let done =
-            self.letters.iter().filter(|(_, state)| *state == own || *state == State::Foreign);
+        let done = self
+            .letters
+            .iter()
+            .filter(|(_, state)| *state == own || *state == LetterStatus::Foreign);
         let ranges = joined(done.map(|(covered, _)| covered.clone()));
         Step::Settle(change, ranges.into_iter().map(|letters| pair(letters, None)).collect())
     }
@@ -141,24 +146,24 @@ impl Redrive {
         assert_eq!(self.stage, Stage::Settling);
         self.stage = Stage::Done;
         if is_settled && self.action == Action::Discard {
-            for index in self.indexes(State::Claimed) {
-                self.letters[index].1 = State::Discarded;
+            for index in self.indexes(LetterStatus::Claimed) {
+                self.letters[index].1 = LetterStatus::Discarded;
             }
         }
-        let unsent = self.indexes(State::Claimed).into_iter();
+        let unsent = self.indexes(LetterStatus::Claimed).into_iter();
         Step::Release(unsent.map(|index| pair(last_of(&self.letters[index].0), None)).collect())
     }
 
     /// The number of the queue's letters that it could not claim.
     pub fn unclaimed(&self) -> usize {
-        self.indexes(State::Unclaimed).len()
+        self.indexes(LetterStatus::Unclaimed).len()
     }
 
     pub fn discarded(&self) -> usize {
-        self.indexes(State::Discarded).len()
+        self.indexes(LetterStatus::Discarded).len()
     }
 
-    fn indexes(&self, wanted: State) -> Vec<usize> {
+    fn indexes(&self, wanted: LetterStatus) -> Vec<usize> {
         (0..self.letters.len()).filter(|index| self.letters[*index].1 == wanted).collect()
     }
 }

@@ -35,10 +35,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let changed = outcome.changes.iter().map(|(key, _)| key.clone()).collect();
         let search = Search { wall_ms: now.wall_ms(), node, changed };
         let classic = self.groups.iter().map(|(name, group)| (name.clone(), readers_of(group)));
-        let shared =
-            self.shared.iter().map(|(name, group)| (name.clone(), Readers::Of(group.topics())));
+        let of_new_protocol = self
+            .consumer_groups
+            .iter()
+            .map(|(name, group)| (name.clone(), Readers::Of(group.topics())));
         let queues = self.queues.keys().map(|name| (name.clone(), Readers::Any));
-        for (name, readers) in Vec::from_iter(classic.chain(shared).chain(queues)) {
+        for (name, readers) in Vec::from_iter(classic.chain(of_new_protocol).chain(queues)) {
             let Readers::Gone(since) = readers else {
                 search.expire_offsets(&name, &readers, outcome);
                 continue;

@@ -1,20 +1,21 @@
-//! The requests of classic members, whose group may be shared, and the conversions between the two
-//! kinds of groups.
+//! The requests of classic members, whose group may have the new protocol, and the conversions
+//! between the two kinds of groups.
 
 use super::{Coordinator, Outcome};
 use crate::changes::Change;
+use crate::consumer_group::{Beat, ConsumerGroup, JOINS};
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::Now;
 use crate::request::{Answer, Join, Membership, PhaseName, Rights, Sync};
-use crate::shared::{Beat, JOINS, SharedGroup};
 use crate::state::{GroupValue, group_key};
 use dlog_core::MonotonicTime;
 use prost::Message as _;
 
 impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     pub(super) fn join_any(&mut self, now: Now, join: Join, caller: C, outcome: &mut Outcome<C>) {
-        let (Some(group), Some(topics)) = (self.shared.get_mut(&join.group), self.topics.clone())
+        let (Some(group), Some(topics)) =
+            (self.consumer_groups.get_mut(&join.group), self.topics.clone())
         else {
             return self.join(now.monotonic, join, caller, &mut outcome.answers);
         };
@@ -35,7 +36,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     pub(super) fn sync(&mut self, now: Now, sync: Sync, caller: C, outcome: &mut Outcome<C>) {
         let topics = self.topics.clone();
-        if let Some(group) = self.shared.get_mut(&sync.from.group) {
+        if let Some(group) = self.consumer_groups.get_mut(&sync.from.group) {
             outcome.reads = true;
             let assigned = group.sync(now.monotonic, &sync, topics.as_deref());
             outcome.answers.push((caller, assigned));
@@ -55,7 +56,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     pub(super) fn heartbeat(&mut self, now: Now, from: &Membership) -> Result<Answer, GroupError> {
         let topics = self.topics.as_deref();
-        if let Some(group) = self.shared.get_mut(&from.group) {
+        if let Some(group) = self.consumer_groups.get_mut(&from.group) {
             group.heartbeat(now.monotonic, from, topics)?;
             let unchecked = topics.and_then(|it| group.unchecked_subscription(&from.member, it));
             return Ok(unchecked.map_or(Answer::Done, Answer::Outdated));
@@ -65,13 +66,15 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     }
 
     pub(super) fn take_rights(&mut self, now: MonotonicTime, rights: Rights) {
-        if let (Some(group), Some(topics)) = (self.shared.get_mut(&rights.group), &self.topics) {
+        if let (Some(group), Some(topics)) =
+            (self.consumer_groups.get_mut(&rights.group), &self.topics)
+        {
             group.take_rights(now, rights, &**topics);
         }
     }
 
-    /// Makes a classic group with members shared, for a member of the other protocol that joins.
-    pub(super) fn make_shared(
+    /// Converts a classic group with members, since a member of the new protocol joins.
+    pub(super) fn convert_to_new_protocol(
         &mut self,
         now: Now,
         beat: Beat,
@@ -79,30 +82,30 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     ) -> Result<(), GroupError> {
         let name = beat.group.clone();
         let (Some(topics), true) = (self.topics.as_deref(), beat.converts) else {
-            return Err(GroupError::NotShared);
+            return Err(GroupError::ClassicProtocol);
         };
         if beat.epoch != JOINS {
             return Err(GroupError::UnknownMember);
         }
         let value = self.groups[&name].whole_value();
-        let group = SharedGroup::of_classic(&name, now.monotonic, value, topics);
-        let mut group = group.ok_or(GroupError::NotShared)?;
+        let group = ConsumerGroup::of_classic(&name, now.monotonic, value, topics);
+        let mut group = group.ok_or(GroupError::ClassicProtocol)?;
         let mut changes = group.store(now.expiry_base_ms());
         // Nothing is changed for a member that is refused.
         group.hear(now, beat, &mut changes)?;
         outcome.changes.append(&mut changes);
         self.groups.remove(&name).expect("it was just read").end(&mut outcome.answers);
-        self.shared.insert(name, group);
+        self.consumer_groups.insert(name, group);
         Ok(())
     }
 
-    /// Converts the shared groups whose last member of that protocol has gone.
+    /// Converts the groups of the new protocol whose last member of that protocol has gone.
     pub(super) fn restore_classic_groups(&mut self, now: MonotonicTime, changes: &mut Vec<Change>) {
         let Some(topics) = self.topics.as_deref() else { return };
-        let converted = |(name, group): (&String, &SharedGroup)| {
+        let converted = |(name, group): (&String, &ConsumerGroup)| {
             group.to_classic(topics).map(|value| (name.clone(), value))
         };
-        for (name, value) in Vec::from_iter(self.shared.iter().filter_map(converted)) {
+        for (name, value) in Vec::from_iter(self.consumer_groups.iter().filter_map(converted)) {
             self.make_classic(now, &name, value, changes);
         }
     }
@@ -114,9 +117,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         value: GroupValue,
         changes: &mut Vec<Change>,
     ) {
-        let (group, value) = Group::of_shared(value, now);
+        let (group, value) = Group::from_new_protocol(value, now);
         changes.push((group_key(name), Some(value.encode_to_vec())));
-        changes.extend(self.shared.remove(name).expect("it is shared").deletions());
+        changes.extend(self.consumer_groups.remove(name).expect("it is shared").deletions());
         self.groups.insert(name.to_owned(), group);
     }
 }

@@ -19,7 +19,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
     ) -> Result<Answer, GroupError> {
         let topics = self.topics.clone();
         // A refusal of the whole request would cost a classic member all its partitions.
-        let (refused, why) = match self.shared.get(&commit.from.group) {
+        let (refused, why) = match self.consumer_groups.get(&commit.from.group) {
             Some(group) => (group.check_commit(&commit, topics.as_deref())?, GroupError::NotOwner),
             None => {
                 let group = self.group_of(&commit.from)?;
@@ -74,7 +74,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         outcome: &mut Outcome<C>,
     ) -> Result<(), GroupError> {
         let topics = self.topics.clone();
-        let refused = match self.shared.get(&commit.from.group) {
+        let refused = match self.consumer_groups.get(&commit.from.group) {
             Some(_) if commit.from.is_anonymous() => return Ok(()),
             Some(group) => group.check_commit(commit, topics.as_deref())?,
             None => {

@@ -67,8 +67,8 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         turn: &mut Turn<'_>,
         request: Request,
     ) -> Result<Answer, GroupError> {
-        let is_group =
-            self.groups.contains_key(request.queue()) || self.shared.contains_key(request.queue());
+        let is_group = self.groups.contains_key(request.queue())
+            || self.consumer_groups.contains_key(request.queue());
         let missing = if is_group { GroupError::NotAQueue } else { GroupError::UnknownGroup };
         let allowance = self.allowance();
         let queue = self.queues.get_mut(request.queue()).ok_or(missing)?;
@@ -152,7 +152,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             .groups
             .get(queue)
             .map(Group::phase)
-            .or(self.shared.get(queue).map(|_| PhaseName::Stable));
+            .or(self.consumer_groups.get(queue).map(|_| PhaseName::Stable));
         match phase {
             _ if !is_name(queue) => Err(GroupError::InvalidName),
             Some(_) if !adopts => Err(GroupError::NotAQueue),

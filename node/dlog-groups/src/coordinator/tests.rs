@@ -1,11 +1,11 @@
 //! Tests groups from their members' side. The stored state is a map.
 
 mod clocks;
+mod consumer_groups;
 mod deletion;
 mod identities;
 mod mixing;
 mod queues;
-mod sharing;
 mod sizes;
 mod staging;
 mod timeouts;

@@ -1,5 +1,5 @@
-//! What a classic group takes from a shared one, and leaves to it. `shared/conversion.rs` has the
-//! rules.
+//! What a classic group takes from one of the new protocol, and leaves to it.
+//! `consumer_group/conversion.rs` has the rules.
 
 use super::{Answers, Caller, Group};
 use crate::error::GroupError;
@@ -7,8 +7,11 @@ use crate::state::GroupValue;
 use dlog_core::MonotonicTime;
 
 impl<C: Caller> Group<C> {
-    /// The group that was shared until now, and its value to store.
-    pub(crate) fn of_shared(value: GroupValue, now: MonotonicTime) -> (Group<C>, GroupValue) {
+    /// The group that had the new protocol until now, and its value to store.
+    pub(crate) fn from_new_protocol(
+        value: GroupValue,
+        now: MonotonicTime,
+    ) -> (Group<C>, GroupValue) {
         let mut group = Group::load(value, now);
         group.protocol = group.choose_protocol();
         let value = group.save();
@@ -21,7 +24,7 @@ impl<C: Caller> Group<C> {
         GroupValue { members, ..self.save() }
     }
 
-    /// The group has become shared, so those who wait for it have to join again.
+    /// The group has changed to the new protocol, so those who wait for it have to join again.
     pub(crate) fn end(self, out: &mut Answers<C>) {
         out.extend(self.into_callers().map(|caller| (caller, Err(GroupError::Rebalancing))));
     }

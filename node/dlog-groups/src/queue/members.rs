@@ -3,9 +3,9 @@
 
 use super::pace::Pace;
 use super::request::{Answer, Beat};
+use crate::consumer_group::{JOINS, MemberState, Subscription};
 use crate::error::GroupError;
 use crate::request::{DescribedMember, Partition};
-use crate::shared::{JOINS, MemberState, Subscription};
 use dlog_core::{MonotonicTime, PartitionIndex, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -126,7 +126,7 @@ impl Members {
             host: member.host.clone(),
             metadata: bytes::Bytes::new(),
             assignment: bytes::Bytes::new(),
-            shared: Some(MemberState {
+            new_protocol: Some(MemberState {
                 epoch: member.epoch,
                 is_classic: false,
                 rack: member.rack.clone(),

@@ -276,7 +276,7 @@ pub struct Configure {
     pub is_dry_run: bool,
 }
 
-/// The heartbeat of one of Kafka's consumers. Its epochs are those of [`crate::shared`].
+/// The heartbeat of one of Kafka's consumers. Its epochs are those of [`crate::consumer_group`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Beat {
     pub queue: String,

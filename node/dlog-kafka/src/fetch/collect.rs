@@ -28,7 +28,7 @@ const READABLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a request has found so far.
 #[derive(Default)]
-struct Found {
+struct ReadyParts {
     /// The keys of the parts that have records for the client.
     ready: BTreeSet<u64>,
     /// Their bytes, as far as they are known.
@@ -59,7 +59,7 @@ pub(super) async fn collect(
         .map_or(bytes_max, |rate| bytes_max.min(rate as usize));
     let mut permissions_changed = std::pin::pin!(broker.context().auth().changed());
     let mut memory_needed = std::pin::pin!(broker.budget.needed_by_others());
-    let mut found = Found::default();
+    let mut found = ReadyParts::default();
     let mut enough = bytes_min.max(1);
     // A client that was just refused waits as usual, but briefly: another part may get records.
     let mut hold_end = broker.paced.as_ref().and_then(|paced| paced.hold_end());
@@ -150,7 +150,7 @@ async fn next_request(broker: &Broker) {
 async fn read(
     broker: &Broker,
     reading: &mut Answer<'_>,
-    (parts, found): (&mut Parts, &mut Found),
+    (parts, found): (&mut Parts, &mut ReadyParts),
     bytes_max: usize,
 ) -> bool {
     let mut is_cut = false;

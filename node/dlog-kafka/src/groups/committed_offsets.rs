@@ -61,14 +61,17 @@ type Wanted = Option<Vec<(TopicName, Vec<i32>)>>;
 type Position = Result<Option<CommittedOffset>, ResponseError>;
 
 /// What was found of one topic.
-struct Found {
+struct TopicOffsets {
     topic: TopicName,
     partitions: Vec<(i32, Position)>,
 }
 
-impl Found {
-    fn refused((topic, indexes): (TopicName, Vec<i32>), error: ResponseError) -> Found {
-        Found { topic, partitions: indexes.into_iter().map(|index| (index, Err(error))).collect() }
+impl TopicOffsets {
+    fn refused((topic, indexes): (TopicName, Vec<i32>), error: ResponseError) -> TopicOffsets {
+        TopicOffsets {
+            topic,
+            partitions: indexes.into_iter().map(|index| (index, Err(error))).collect(),
+        }
     }
 }
 
@@ -87,7 +90,11 @@ pub async fn fetch(
                 Ok(found) => (found, 0),
                 // Older versions have an error for each partition only.
                 Err(error) if version < GROUP_ERROR_SINCE => (
-                    named.into_iter().flatten().map(|topic| Found::refused(topic, error)).collect(),
+                    named
+                        .into_iter()
+                        .flatten()
+                        .map(|topic| TopicOffsets::refused(topic, error))
+                        .collect(),
                     error.code(),
                 ),
                 Err(error) => (Vec::new(), error.code()),
@@ -110,7 +117,9 @@ pub async fn fetch(
     OffsetFetchResponse::default().with_groups(groups)
 }
 
-fn old_topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponseTopic {
+fn old_topic_response(
+    TopicOffsets { topic, partitions }: TopicOffsets,
+) -> OffsetFetchResponseTopic {
     let partitions = partitions.into_iter().map(|(index, position)| {
         let (error, offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartition::default()
@@ -123,7 +132,7 @@ fn old_topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponse
     OffsetFetchResponseTopic::default().with_partitions(partitions.collect()).with_name(topic)
 }
 
-fn topic_response(Found { topic, partitions }: Found) -> OffsetFetchResponseTopics {
+fn topic_response(TopicOffsets { topic, partitions }: TopicOffsets) -> OffsetFetchResponseTopics {
     let partitions = partitions.into_iter().map(|(index, position)| {
         let (error, offset, epoch, metadata) = to_kafka(position);
         OffsetFetchResponsePartitions::default()
@@ -167,7 +176,7 @@ async fn find(
     group: &str,
     wanted: Wanted,
     only_stable: bool,
-) -> Result<Vec<Found>, ResponseError> {
+) -> Result<Vec<TopicOffsets>, ResponseError> {
     let catalogue = catalogue(broker, ApiKey::OffsetFetch, group, |_| true).await?;
     let partitions = wanted.as_ref().map(|topics| {
         let known = |(topic, indexes): &(TopicName, Vec<i32>)| {
@@ -203,17 +212,17 @@ async fn find(
     };
     let find = |(topic, indexes): (TopicName, Vec<i32>)| {
         if let Err(error) = check_topic(broker, ApiKey::OffsetFetch, &topic) {
-            return Found::refused((topic, indexes), error);
+            return TopicOffsets::refused((topic, indexes), error);
         }
         let position = |index: i32| known.get(&partition_of(&catalogue, &topic, index)?).cloned();
         let partitions =
             indexes.into_iter().map(|index| (index, position(index).unwrap_or(Ok(None)))).collect();
-        Found { topic, partitions }
+        TopicOffsets { topic, partitions }
     };
     Ok(wanted.into_iter().map(find).collect())
 }
 
-fn by_topic(catalogue: &Catalogue, known: BTreeMap<Partition, Position>) -> Vec<Found> {
+fn by_topic(catalogue: &Catalogue, known: BTreeMap<Partition, Position>) -> Vec<TopicOffsets> {
     let mut topics: BTreeMap<TopicId, Vec<(i32, Position)>> = BTreeMap::new();
     for ((topic, index), position) in known {
         topics.entry(topic).or_default().push((index.0 as i32, position));
@@ -221,7 +230,7 @@ fn by_topic(catalogue: &Catalogue, known: BTreeMap<Partition, Position>) -> Vec<
     // Committed offsets of deleted topics are left out.
     let named = topics.into_iter().filter_map(|(topic, partitions)| {
         let name = catalogue.topic(topic)?.name.to_string();
-        Some(Found { topic: StrBytes::from_string(name).into(), partitions })
+        Some(TopicOffsets { topic: StrBytes::from_string(name).into(), partitions })
     });
     named.collect()
 }

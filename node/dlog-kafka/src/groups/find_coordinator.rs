@@ -2,7 +2,7 @@
 
 use crate::metadata::{broker_id, endpoint};
 use crate::request::Fault;
-use crate::{Broker, elsewhere, transactions};
+use crate::{Broker, redirect, transactions};
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
 use dlog_node::api::groups::{finding, partition_of};
@@ -27,7 +27,7 @@ pub async fn answer(
     let answer = find_all(broker, request, version).await;
     let mut errors =
         answer.coordinators.iter().map(|found| found.error_code).chain([answer.error_code]);
-    errors.try_for_each(|error| elsewhere::check_repeatable(broker, error))?;
+    errors.try_for_each(|error| redirect::check_repeatable(broker, error))?;
     Ok(answer)
 }
 

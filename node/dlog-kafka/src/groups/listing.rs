@@ -33,7 +33,9 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
     let is_one_of = |filter: &[StrBytes], name: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
     };
-    groups.retain(|group| is_one_of(&request.states_filter, state(group.phase, group.is_shared)));
+    groups.retain(|group| {
+        is_one_of(&request.states_filter, state(group.phase, group.has_new_protocol))
+    });
     groups.retain(|group| is_one_of(&request.types_filter, group_type(group)));
     groups.retain(|group| broker.caller.sees_group(&group.group));
     let listed = |group: Listed| {
@@ -45,7 +47,7 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
             } else {
                 protocol_type(group.kind, group.phase)
             })
-            .with_group_state(state(group.phase, group.is_shared).into())
+            .with_group_state(state(group.phase, group.has_new_protocol).into())
     };
     ListGroupsResponse::default()
         .with_error_code(error)
@@ -55,13 +57,13 @@ pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResp
 fn group_type(group: &Listed) -> &'static str {
     match group {
         Listed { is_queue: true, .. } => SHARE,
-        Listed { is_shared: true, .. } => "consumer",
+        Listed { has_new_protocol: true, .. } => "consumer",
         _ => "classic",
     }
 }
 
-pub(super) fn state(phase: PhaseName, is_shared: bool) -> &'static str {
-    if is_shared && phase == PhaseName::Preparing { "Reconciling" } else { phase.name() }
+pub(super) fn state(phase: PhaseName, has_new_protocol: bool) -> &'static str {
+    if has_new_protocol && phase == PhaseName::Preparing { "Reconciling" } else { phase.name() }
 }
 
 /// Kafka's tools show only groups of consumers and groups without a type. When dlog's own reader

@@ -58,7 +58,7 @@ async fn describe_one(broker: &Broker, name: &str) -> Result<DescribedGroup, Res
 }
 
 fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseError> {
-    let state = member.shared.ok_or(ResponseError::UnknownServerError)?;
+    let state = member.new_protocol.ok_or(ResponseError::UnknownServerError)?;
     if !state.subscription.names.iter().all(|name| broker.caller.sees_topic(name)) {
         return Err(ResponseError::TopicAuthorizationFailed);
     }

@@ -37,11 +37,11 @@ pub struct ShareSession {
     pub holder: u64,
     api: Arc<QueueApi>,
     all: Sessions,
-    state: Mutex<State>,
+    state: Mutex<SessionState>,
 }
 
 #[derive(Default)]
-struct State {
+struct SessionState {
     next_epoch: i32,
     partitions: BTreeSet<Named>,
     is_closed: bool,
@@ -92,14 +92,14 @@ impl Opened {
             })
         });
         all.lock().insert(key.clone(), Arc::downgrade(&session));
-        *session.state() = State { next_epoch: 1, ..State::default() };
+        *session.state() = SessionState { next_epoch: 1, ..SessionState::default() };
         self.0.push(Arc::clone(&session));
         Ok(session)
     }
 }
 
 impl ShareSession {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SessionState> {
         self.state.lock().expect("no holder panics")
     }
 

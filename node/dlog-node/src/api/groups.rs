@@ -170,8 +170,8 @@ pub(super) fn refusal(error: &GroupError) -> ErrorDetail {
         | GroupError::HasMembers
         | GroupError::Subscribed
         | GroupError::InTransaction
-        | GroupError::Shared
-        | GroupError::NotShared
+        | GroupError::NewProtocol
+        | GroupError::ClassicProtocol
         | GroupError::Queue
         | GroupError::QueueExists
         | GroupError::HasLocks(_)

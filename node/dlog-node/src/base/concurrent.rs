@@ -2,7 +2,7 @@
 
 use futures_util::{StreamExt, stream};
 
-/// Each may hold a block of the store's cache.
+/// How many partitions are read at once. Each may pin a block in the store's cache.
 const AT_ONCE: usize = 64;
 
 /// Returns the results in the order of the visits.

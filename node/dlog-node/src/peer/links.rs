@@ -22,10 +22,10 @@ pub struct PeerBytes {
 }
 
 #[derive(Debug, Default)]
-pub struct LinkWatch(Mutex<State>);
+pub struct LinkWatch(Mutex<LinkTable>);
 
 #[derive(Debug, Default)]
-struct State {
+struct LinkTable {
     links: Links,
     /// The peers whose stream for small messages is up.
     peers: BTreeMap<NodeId, Peer>,
@@ -117,7 +117,7 @@ impl LinkWatch {
     /// Counts the streams for entries that have failed alone. Returns the peers that small messages
     /// reach, and since when.
     pub fn look(&self, now: MonotonicTime) -> Vec<(NodeId, Instant)> {
-        let State { links, peers, .. } = &mut *self.state();
+        let LinkTable { links, peers, .. } = &mut *self.state();
         for (node, peer) in peers.iter_mut() {
             if peer.bulk_failed.take_if(|at| at.elapsed() >= TOGETHER).is_some() {
                 links.note_failure(*node, now);
@@ -217,7 +217,7 @@ impl LinkWatch {
         avoided.map(|(node, _)| *node).collect()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, LinkTable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -136,7 +136,7 @@ impl PeerPool {
         self.channel(node).map(services::groups_client)
     }
 
-    /// The coordinators of shared groups at `node`.
+    /// The coordinators of groups of the new protocol at `node`.
     ///
     /// # Errors
     /// `unavailable` if its address is unknown.

@@ -32,7 +32,7 @@ const LOGS_PER_TICK: usize = 64;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of [`confirmed_log_start`].
-type Found = Option<Confirmed<LogStart>>;
+type ConfirmedStart = Option<Confirmed<LogStart>>;
 
 pub fn limits_of(settings: &TopicSettings) -> RetentionLimits {
     RetentionLimits {
@@ -48,7 +48,7 @@ pub async fn confirmed_log_start(
     handle: &Arc<ReplicaHandle>,
     to: Offset,
     limits: RetentionLimits,
-) -> Found {
+) -> ConfirmedStart {
     let to = if handle.progress().has_transactions {
         PartitionReader::committed(handle).measure_log_start(to, SEARCH_TIMEOUT).await
     } else {
@@ -68,7 +68,7 @@ pub async fn planned_log_start(
     handle: &Arc<ReplicaHandle>,
     plan: RetentionPlan,
     limits: RetentionLimits,
-) -> Found {
+) -> ConfirmedStart {
     let to = match plan.log_start {
         Some(to) => to,
         None => {
@@ -97,7 +97,7 @@ pub struct Retention {
     /// Logs still to be checked in this pass.
     queue: VecDeque<ReplicaId>,
     /// The running searches for a confirmed log start.
-    searches: BTreeMap<ReplicaId, oneshot::Receiver<Found>>,
+    searches: BTreeMap<ReplicaId, oneshot::Receiver<ConfirmedStart>>,
     /// The wall clock at the start of this pass; `None` if it can't be trusted.
     wall: Option<TimestampMs>,
 }
@@ -180,7 +180,7 @@ impl Retention {
     pub fn begin_search(
         &mut self,
         replica: ReplicaId,
-    ) -> (RetentionLimits, oneshot::Sender<Found>) {
+    ) -> (RetentionLimits, oneshot::Sender<ConfirmedStart>) {
         let (sender, result) = oneshot::channel();
         self.searches.insert(replica, result);
         (self.logs.get(&replica).expect("only a log with limits has a plan").limits, sender)

@@ -233,7 +233,8 @@ impl NodeContext {
         let joiner = waiting::Joiner::of(&request);
         let answer = self.groups.ask_number(self, coordinator_of(group), request).await?;
         if let Some(joiner) = joiner {
-            let waits = matches!(answer, Err(GroupError::Shared | GroupError::NotShared));
+            let waits =
+                matches!(answer, Err(GroupError::NewProtocol | GroupError::ClassicProtocol));
             self.groups.waiting.note(joiner, waits, self.clock.now());
         }
         if let Ok(answer) = &answer {

@@ -30,11 +30,11 @@ pub struct Ids {
     disk: OsDisk,
     clock: Clock,
     /// Callers take turns in the order of their arrival.
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<PacedGenerator>>,
 }
 
 #[derive(Default)]
-struct State {
+struct PacedGenerator {
     /// `None` until the first use, so that a node that gives no ids has no file for them.
     generator: Option<Generator<OsDisk>>,
     pace: Pace,

@@ -22,14 +22,14 @@ pub struct NoRoom;
 
 pub struct Cache<K, V> {
     capacity: u64,
-    state: Mutex<State<K, V>>,
+    state: Mutex<CacheEntries<K, V>>,
     /// Held by the first of those that wait for room.
     turn: tokio::sync::Mutex<()>,
 }
 
 /// Invariants: `taken` is the sum of the entries' `bytes`, and `expected` that of their `expected`;
 /// `by_expiry` has exactly the entries with an expiry.
-struct State<K, V> {
+struct CacheEntries<K, V> {
     entries: BTreeMap<K, Entry<V>>,
     by_expiry: BTreeSet<(Instant, K)>,
     taken: u64,
@@ -47,12 +47,16 @@ struct Entry<V> {
 
 impl<K: Ord + Copy, V: Clone> Cache<K, V> {
     pub fn new(capacity: u64) -> Cache<K, V> {
-        let state =
-            State { entries: BTreeMap::new(), by_expiry: BTreeSet::new(), taken: 0, expected: 0 };
+        let state = CacheEntries {
+            entries: BTreeMap::new(),
+            by_expiry: BTreeSet::new(),
+            taken: 0,
+            expected: 0,
+        };
         Cache { capacity, state: Mutex::new(state), turn: tokio::sync::Mutex::new(()) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State<K, V>> {
+    fn state(&self) -> MutexGuard<'_, CacheEntries<K, V>> {
         self.state.lock().expect("no holder panics")
     }
 
@@ -113,7 +117,7 @@ impl<K: Ord + Copy, V: Clone> Cache<K, V> {
     }
 }
 
-impl<K: Ord + Copy, V> State<K, V> {
+impl<K: Ord + Copy, V> CacheEntries<K, V> {
     fn expire(&mut self, key: &K, at: Instant) {
         if let Some(before) = self.entries.get_mut(key).and_then(|entry| entry.expiry.replace(at)) {
             self.by_expiry.remove(&(before, *key));

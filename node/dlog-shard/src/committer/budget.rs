@@ -41,7 +41,7 @@ pub struct BudgetOptions {
     pub enough_log_bytes: usize,
     /// Then each disk writes a byte only once anyway.
     pub has_journal_disk: bool,
-    /// Without trials, the load is only measured.
+    /// If false, the shard never tries direct writes, and only measures the load.
     pub allows_trial: bool,
 }
 

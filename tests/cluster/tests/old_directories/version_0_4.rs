@@ -1,5 +1,5 @@
-//! What version 0.4 made: a table, mirrored topics, a shared group, a password, a backup and an
-//! export.
+//! What version 0.4 made: a table, mirrored topics, a group of the new protocol, a password, a
+//! backup and an export.
 
 use super::{
     assert_holds, committed, digest, fields, finish_and_verify, lock_ports, sha256, start_closed,

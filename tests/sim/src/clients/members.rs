@@ -5,8 +5,8 @@ use dlog_client::machines::{Change, Member, Sent};
 use dlog_client::v1::{HeartbeatRequest, HeartbeatResponse, TopicPartitions};
 use dlog_core::{LogIndex, MonotonicTime, PartitionIndex, TopicId};
 use dlog_groups::consumer_format::{self, Subscribed};
+use dlog_groups::consumer_group::{Beat, Subscription};
 use dlog_groups::request::{CONSUMER, Join, Joined, Membership, SESSION_MIN, Sync};
-use dlog_groups::shared::{Beat, Subscription};
 use dlog_groups::{Answer, GroupError, Request, Topics};
 use std::time::Duration;
 
@@ -183,7 +183,7 @@ impl GroupMember {
             (None, Ok(Answer::Joined(joined))) => self.joined(joined),
             (None, Ok(Answer::Assigned { assignment, .. })) => {
                 let epoch = self.epoch;
-                // The grants of shared members have times as their numbers.
+                // The grants of members of the new protocol have times as their numbers.
                 let number = if self.is_mixed { self.joined_at } else { epoch as u64 };
                 let grant = |partition| Grant { number, partition, member: self.id.clone(), epoch };
                 let (named, _) = consumer_format::assignment(&assignment).expect("a consumer's");

@@ -31,7 +31,7 @@ pub enum Shape {
     Tiering,
     /// As compaction, and clients get and swap the same keys.
     Tables,
-    /// As `Groups`, with the members of a classic and a shared group.
+    /// As `Groups`, with the members of a group of each protocol.
     Members,
     /// As `Groups`, with the workers of a queue.
     Queues,

@@ -18,7 +18,7 @@ const SHARED: usize = 1;
 /// Each life of its members has either protocol, so it is converted both ways.
 const MIXED: usize = 2;
 const MEMBERS: usize = 9;
-/// Tells the ids of later shared members from those of classic ones.
+/// Tells the ids of later members of the new protocol from those of classic ones.
 const SHARED_PREFIX: &str = "s";
 const SESSION_NS: u64 = SESSION.as_nanos() as u64;
 

@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 pub struct GroupSummaryJson<'a> {
     group: &'a str,
     kind: &'a str,
-    /// consumer for a shared group, queue for a queue, otherwise classic
+    /// consumer for the new protocol, queue for a queue, otherwise classic
     #[schema(required = false)]
     protocol: &'static str,
     state: &'static str,
@@ -35,7 +35,7 @@ pub struct GroupSummaryJson<'a> {
 pub struct GroupJson {
     group: String,
     kind: String,
-    /// consumer for a shared group, queue for a queue, otherwise classic
+    /// consumer for the new protocol, queue for a queue, otherwise classic
     #[schema(required = false)]
     protocol: &'static str,
     state: &'static str,

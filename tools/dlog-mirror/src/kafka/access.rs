@@ -94,7 +94,8 @@ impl fmt::Display for Quota {
 impl Kafka {
     pub async fn access(&self, metadata: &Metadata) -> Access {
         let acls = self.acls(metadata).await;
-        // A cluster without an authorizer shows its users to everybody, unless it is an open dlog.
+        // A cluster without an authorizer shows its users to everybody, except dlog without
+        // authentication.
         let has_none = |error: &Error| matches!((&acls, error), (Ok(None), Error::Denied { .. }));
         let users = self
             .users(metadata)

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-type Found<'a> = Step<Option<&'a Arc<Registered>>>;
+type MatchStep<'a> = Step<Option<&'a Arc<Registered>>>;
 
 /// The metadata and the rules of a schema, without what says nothing.
 pub fn extras(schema: &Registered) -> [Option<Value>; 2] {
@@ -37,7 +37,7 @@ impl Candidate {
         state: &'a State,
         with_deleted: bool,
         is_loose: bool,
-    ) -> Found<'a> {
+    ) -> MatchStep<'a> {
         let sent = extras(&self.sent);
         // A serializer knows nothing of the metadata and rules that were added to its schema.
         let fits = |old: &&Arc<Registered>| {
@@ -49,7 +49,7 @@ impl Candidate {
     }
 
     /// A version of any subject whose id it can share.
-    pub(super) fn anywhere<'a>(&self, state: &'a State) -> Found<'a> {
+    pub(super) fn anywhere<'a>(&self, state: &'a State) -> MatchStep<'a> {
         // A stored copy of a text that only Java parses must not spread to other subjects.
         let is_respelled = self.prepared.as_ref().is_some_and(|prepared| prepared.is_respelled);
         let is_plain = |old: &Registered| old.metadata().is_none() && old.rule_set().is_none();
@@ -82,7 +82,7 @@ impl Candidate {
         &self,
         mut versions: Vec<&'a Arc<Registered>>,
         is_loose: bool,
-    ) -> Found<'a> {
+    ) -> MatchStep<'a> {
         let kind = self.sent.kind();
         versions.retain(|old| old.id.is_some() && old.kind() == kind);
         if let Some(identical) = versions.iter().find(|old| old.is_identical(&self.pinned)) {

@@ -63,7 +63,8 @@ impl TransactionArgs {
 
     /// The result of a run that ended before it had a producer.
     pub fn not_begun(&self) -> Option<Ended> {
-        self.is_wanted().then(|| Ended { id: self.transactional_id.clone(), state: State::Aborted })
+        self.is_wanted()
+            .then(|| Ended { id: self.transactional_id.clone(), state: TransactionEnd::Aborted })
     }
 }
 
@@ -83,7 +84,7 @@ impl Outlet for Transaction<'_> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum TransactionEnd {
     Committed,
     Aborted,
     Unknown,
@@ -94,7 +95,7 @@ enum State {
 pub struct Ended {
     /// `None` if the node hasn't drawn one.
     id: Option<String>,
-    state: State,
+    state: TransactionEnd,
 }
 
 /// Remembers a Ctrl-C from before the first line until the commit.
@@ -130,9 +131,9 @@ pub async fn end(
         _ => abort(&id, transaction, interrupts).await,
     };
     match state {
-        State::Committed => {}
-        State::Aborted => run.tally.reject_all(asked, run.last_sent),
-        State::Unknown => run.tally.doubt_all(asked, run.last_sent),
+        TransactionEnd::Committed => {}
+        TransactionEnd::Aborted => run.tally.reject_all(asked, run.last_sent),
+        TransactionEnd::Unknown => run.tally.doubt_all(asked, run.last_sent),
     }
     Ended { id: Some(id), state }
 }
@@ -141,22 +142,30 @@ async fn commit(
     transaction: Transaction<'_>,
     mut interrupts: Interrupts,
     run: &mut RunResult,
-) -> State {
+) -> TransactionEnd {
     let error = tokio::select! {
         biased;
         result = transaction.commit() => match result {
-            Ok(()) => return State::Committed,
+            Ok(()) => return TransactionEnd::Committed,
             Err(error) => error,
         },
-        _ = interrupts.0.next() => return State::Unknown,
+        _ = interrupts.0.next() => return TransactionEnd::Unknown,
     };
-    let state = if error.outcome() == Outcome::Unknown { State::Unknown } else { State::Aborted };
+    let state = if error.outcome() == Outcome::Unknown {
+        TransactionEnd::Unknown
+    } else {
+        TransactionEnd::Aborted
+    };
     run.error = Some((0, anyhow::Error::new(error).context("can't commit the transaction")));
     state
 }
 
 /// Only this process could commit the transaction, so it is aborted even if the call fails.
-async fn abort(id: &str, transaction: Transaction<'_>, mut interrupts: Interrupts) -> State {
+async fn abort(
+    id: &str,
+    transaction: Transaction<'_>,
+    mut interrupts: Interrupts,
+) -> TransactionEnd {
     let may_be_open = tokio::select! {
         biased;
         result = transaction.abort() => result.is_err_and(|error| error.is_retryable()),
@@ -169,7 +178,7 @@ async fn abort(id: &str, transaction: Transaction<'_>, mut interrupts: Interrupt
              {command}"
         ));
     }
-    State::Aborted
+    TransactionEnd::Aborted
 }
 
 impl Ended {
@@ -177,18 +186,18 @@ impl Ended {
     /// transaction.
     pub fn exit(&self, of_run: Exit) -> Exit {
         match (self.state, of_run) {
-            (State::Committed, _) => Exit::Done,
-            (State::Unknown, _) => Exit::OutcomeUnknown,
-            (State::Aborted, Exit::Interrupted | Exit::Usage) => of_run,
-            (State::Aborted, _) => Exit::Failed,
+            (TransactionEnd::Committed, _) => Exit::Done,
+            (TransactionEnd::Unknown, _) => Exit::OutcomeUnknown,
+            (TransactionEnd::Aborted, Exit::Interrupted | Exit::Usage) => of_run,
+            (TransactionEnd::Aborted, _) => Exit::Failed,
         }
     }
 
     pub fn json(&self) -> Value {
         let state = match self.state {
-            State::Committed => "committed",
-            State::Aborted => "aborted",
-            State::Unknown => "unknown",
+            TransactionEnd::Committed => "committed",
+            TransactionEnd::Aborted => "aborted",
+            TransactionEnd::Unknown => "unknown",
         };
         json!({"id": self.id, "state": state})
     }
@@ -202,9 +211,11 @@ impl Ended {
             format!("transaction {}", escape(id))
         };
         match self.state {
-            State::Committed => format!("\n{name} is committed"),
-            State::Aborted => format!("\n{name} is aborted: readers get none of the lines"),
-            State::Unknown => format!(
+            TransactionEnd::Committed => format!("\n{name} is committed"),
+            TransactionEnd::Aborted => {
+                format!("\n{name} is aborted: readers get none of the lines")
+            }
+            TransactionEnd::Unknown => format!(
                 "\n{name} may or may not be committed: readers get all lines or none; to find \
                  out:\n  {}",
                 text::command("dlog transaction describe", &[id], "")

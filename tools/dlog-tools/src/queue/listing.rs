@@ -15,7 +15,7 @@ use std::time::Duration;
 const JOBS_AT_ONCE: usize = 10_000;
 
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ListedJobs {
     /// Those that `retry --dead` would retry
     Dead,
     /// Those that wait for their next delivery
@@ -35,7 +35,7 @@ pub struct JobsArgs {
     queue: String,
     /// Which jobs to list
     #[arg(long, value_enum)]
-    state: State,
+    state: ListedJobs,
     /// Only the dead jobs with exactly this reason, among the newest 1000 deaths
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -49,7 +49,7 @@ pub struct JobsArgs {
 }
 
 pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
-    if args.reason.is_some() && args.state != State::Dead {
+    if args.reason.is_some() && args.state != ListedJobs::Dead {
         return Err(ExitError::usage(
             "--reason chooses among dead jobs: give --state dead, or remove --reason",
         ));
@@ -60,7 +60,8 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
     let (known, left_out) = find(&client, &args).await.with_context(cannot)?;
     let hidden = known.hidden;
     let mut jobs = Jobs::open(&client, known).await;
-    let time = if matches!(args.state, State::Delayed | State::Ready) { "DUE" } else { "DIED" };
+    let time =
+        if matches!(args.state, ListedJobs::Delayed | ListedJobs::Ready) { "DUE" } else { "DIED" };
     let mut table =
         Table::new(&["TOPIC", "PARTITION", "OFFSETS", "KEY", "DELIVERIES", "LEFT", time, "REASON"]);
     let mut print =
@@ -72,7 +73,7 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         if page.is_empty() {
             break;
         }
-        page.retain(|job| args.state != State::Ready || job.is_ready());
+        page.retain(|job| args.state != ListedJobs::Ready || job.is_ready());
         if let Some(wanted) = &args.key {
             unreadable += page.iter().filter(|job| job.record.is_none()).count();
             page.retain(|job| key(job) == Some(wanted.as_bytes()));
@@ -99,7 +100,7 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
         out::note(format!("{hidden} jobs are left out, since this login may not see their topics"));
     }
     if let Some(error) = &jobs.failure {
-        let topic = if args.state == State::Ready { "their" } else { "the dead-letter" };
+        let topic = if args.state == ListedJobs::Ready { "their" } else { "the dead-letter" };
         out::note(format!("jobs may be missing, since {topic} topic can't be read: {error}"));
     }
     left_out.iter().for_each(out::note);
@@ -114,13 +115,13 @@ pub async fn list(args: JobsArgs) -> anyhow::Result<Exit> {
 async fn find(client: &Client, args: &JobsArgs) -> anyhow::Result<(Known, Option<String>)> {
     let queue = &args.queue;
     let state = match args.state {
-        State::Delayed => {
+        ListedJobs::Delayed => {
             return Ok(Known::find_delayed(client, queue, Delayed::First(usize::MAX)).await?);
         }
-        State::Ready => return Ok((Known::find_ready(client, queue).await?, None)),
-        State::Dead => JobState::Dead,
-        State::Locked => JobState::Locked,
-        State::Dying => JobState::Dying,
+        ListedJobs::Ready => return Ok((Known::find_ready(client, queue).await?, None)),
+        ListedJobs::Dead => JobState::Dead,
+        ListedJobs::Locked => JobState::Locked,
+        ListedJobs::Dying => JobState::Dying,
     };
     let mut known = Known::find(&client.admin(), queue, state, u64::MAX).await?;
     let left_out = args.reason.as_deref().and_then(|reason| known.keep_reason(reason));

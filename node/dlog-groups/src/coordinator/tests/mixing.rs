@@ -1,10 +1,10 @@
 //! Groups with members of both protocols.
 
-use super::sharing::{TOPIC, member, next};
+use super::consumer_groups::{TOPIC, member, next};
 use super::*;
 use crate::consumer_format::{self, Subscribed};
+use crate::consumer_group::{Beat, LEAVES, PAUSES};
 use crate::machine::Topics;
-use crate::shared::{Beat, LEAVES, PAUSES};
 use dlog_core::LogIndex;
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ impl Classic {
         self.reads.clone()
     }
 
-    /// Joins a shared group, and returns its partitions.
+    /// Joins a group of the new protocol, and returns its partitions.
     fn rejoin(&mut self, world: &mut World) -> Vec<u32> {
         let answer = world.call(self.join());
         assert_eq!(self.joined(answer).leader, "");
@@ -131,8 +131,8 @@ impl World {
         world
     }
 
-    fn is_shared(&self) -> bool {
-        self.coordinator.shared.contains_key("g")
+    fn has_new_protocol(&self) -> bool {
+        self.coordinator.consumer_groups.contains_key("g")
     }
 }
 
@@ -170,11 +170,11 @@ fn a_partition_moves_only_after_its_classic_owner_has_released_it() {
         // The group is classic again once b has the generation of a.
         assert_eq!(world.call(next(&mut Beat { epoch: LEAVES, ..c })), Ok(Answer::Done));
         for member in [&mut a, &mut b] {
-            assert!(world.is_shared());
+            assert!(world.has_new_protocol());
             let answer = world.call(member.join());
             member.joined(answer);
         }
-        assert!(!world.is_shared());
+        assert!(!world.has_new_protocol());
         assert_eq!(a.heartbeat(&mut world), Err(GroupError::Rebalancing));
         assert_eq!(b.commit(&mut world, 4), Ok(()));
     }
@@ -197,7 +197,7 @@ fn a_static_member_takes_its_place_at_once_with_either_protocol() {
     let mut back = Classic { instance: Some("b".into()), ..Classic::new("b4", false) };
     let answer = world.call(back.join());
     let joined = back.joined(answer);
-    assert!(joined.leader == "b4" && joined.skips_assignment && !world.is_shared());
+    assert!(joined.leader == "b4" && joined.skips_assignment && !world.has_new_protocol());
     assert_eq!(back.sync(&mut world, &[]), [3, 4, 5]);
     assert_eq!(a.heartbeat(&mut world), Ok(()), "nobody else pauses");
 }
@@ -323,7 +323,7 @@ fn a_classic_member_gets_added_partitions_and_must_join_in_time() {
     // A coordinator with an old catalogue would take its partitions for released.
     world.fail_over();
     world.know(0);
-    assert_eq!(world.call(a.join()), Err(GroupError::Shared));
+    assert_eq!(world.call(a.join()), Err(GroupError::NewProtocol));
     world.know(8);
     assert_eq!(a.rejoin(&mut world).len(), 4);
 
@@ -341,9 +341,13 @@ fn a_classic_member_gets_added_partitions_and_must_join_in_time() {
 fn only_consumers_of_kafka_convert_a_group() {
     let [mut a, mut b] = ["a", "b"].map(|name| Classic::new(name, false));
     let mut world = World::of_two(&mut a, &mut b);
-    assert_eq!(world.call(next(&mut member("own", 6))), Err(GroupError::NotShared));
+    assert_eq!(world.call(next(&mut member("own", 6))), Err(GroupError::ClassicProtocol));
     world.fail_over();
-    assert_eq!(world.call(next(&mut newcomer("c"))), Err(GroupError::NotShared), "an older level");
+    assert_eq!(
+        world.call(next(&mut newcomer("c"))),
+        Err(GroupError::ClassicProtocol),
+        "an older level"
+    );
 
     let Request::Join(plain) = Classic::new("x", false).join() else { unreachable!() };
     let streams = vec![("stream".into(), plain.protocols[0].1.clone())];
@@ -353,11 +357,11 @@ fn only_consumers_of_kafka_convert_a_group() {
         let mut world = World::new();
         world.know(6);
         world.send(Request::Join(join.clone()));
-        assert_eq!(world.call(next(&mut newcomer("c"))), Err(GroupError::NotShared));
+        assert_eq!(world.call(next(&mut newcomer("c"))), Err(GroupError::ClassicProtocol));
         let mut world = World::new();
         world.know(6);
         world.beat(&mut newcomer("c"));
-        assert_eq!(world.call(Request::Join(join)), Err(GroupError::Shared));
+        assert_eq!(world.call(Request::Join(join)), Err(GroupError::NewProtocol));
     }
 }
 
@@ -378,7 +382,7 @@ fn only_the_user_data_that_librdkafka_echoes_allows_a_conversion() {
         let sync = Sync { from: member.sender(), protocol: (None, None), assignments };
         world.call(Request::Sync(sync)).expect("assigned");
         let _ = world.call(next(&mut newcomer("n")));
-        assert_eq!(world.is_shared(), converts, "{protocol}");
+        assert_eq!(world.has_new_protocol(), converts, "{protocol}");
     }
 }
 
@@ -397,14 +401,14 @@ fn each_prefix_of_a_conversion_keeps_every_owner() {
         let caller = Waiting(0, Rc::default());
         world.coordinator.take(world.now, &world.state, next(&mut c), caller, &mut outcome);
         world.coordinator.finish(world.now, &mut outcome);
-        assert!(outcome.changes.len() < 8 && world.is_shared() != goes_back);
+        assert!(outcome.changes.len() < 8 && world.has_new_protocol() != goes_back);
         outcome.changes.truncate(cut);
         world.keep(outcome);
         world.fail_over();
         world.know(6);
         world.pass(100);
         let has_keys = !world.state.scan(b"member/").is_empty();
-        assert_eq!(has_keys, world.is_shared(), "keys that were left over are deleted");
+        assert_eq!(has_keys, world.has_new_protocol(), "keys that were left over are deleted");
 
         assert_eq!(world.beat(&mut newcomer("d")), [], "back: {goes_back}, {cut} changes");
         assert_eq!([a.commit(&mut world, 2), b.commit(&mut world, 5)], [Ok(()), Ok(())]);

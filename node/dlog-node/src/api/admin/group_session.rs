@@ -1,4 +1,4 @@
-//! The session timeout of a shared group: its own, or else the node's.
+//! The session timeout of a group of the new protocol: its own, or else the node's.
 
 use super::{dry_run, execute, rejection};
 use crate::auth::Caller;

@@ -54,13 +54,14 @@ pub(super) fn by_name(catalogue: &Catalogue, partitions: &[Partition]) -> Vec<Gr
     by_topic(catalogue, partitions).into_iter().map(named).collect()
 }
 
-/// Gives the members of a shared group the metadata and assignments that Kafka's monitors read.
+/// Gives the members of a group of the new protocol the metadata and assignments that Kafka's
+/// monitors read.
 pub fn add_classic_format(catalogue: &Catalogue, group: &mut Described) {
     for member in &mut group.members {
-        if let Some(shared) = &member.shared {
+        if let Some(member_state) = &member.new_protocol {
             member.metadata =
-                subscription(&Vec::from_iter(shared.subscription.all_names().cloned()));
-            member.assignment = assignment(&by_name(catalogue, &shared.owned));
+                subscription(&Vec::from_iter(member_state.subscription.all_names().cloned()));
+            member.assignment = assignment(&by_name(catalogue, &member_state.owned));
         }
     }
 }

@@ -274,8 +274,8 @@ pub(super) async fn stable(
 }
 
 /// The committed offsets in some partitions, and which of them a transaction may still change.
-/// Unlike [`stable`] it refuses nothing: other members of a shared group may always have a
-/// transaction open.
+/// Unlike [`stable`] it refuses nothing: other members of a group of the new protocol may always
+/// have a transaction open.
 pub(super) async fn fetch(
     service: &GroupApi,
     group: &str,

@@ -1,4 +1,5 @@
-//! The calls of dlog's own members of shared groups, and what Kafka's members share with them.
+//! The calls of dlog's own members of groups of the new protocol, and what Kafka's members share
+//! with them.
 
 use super::finding::catalogue_for;
 use super::{GroupApi, assignment, committed_offsets, forwarded, refusal, unexpected};
@@ -7,7 +8,7 @@ use crate::base::errors::invalid_argument;
 use dlog_core::error::ErrorDetail;
 use dlog_core::limits::{COORDINATOR_TOPIC, PARTITIONS_MAX};
 use dlog_core::{PartitionIndex, TopicId};
-use dlog_groups::shared::{Beat, JOINS, LEAVES, Subscription};
+use dlog_groups::consumer_group::{Beat, JOINS, LEAVES, Subscription};
 use dlog_groups::{Answer, GroupError, Request};
 use dlog_protocol::v1;
 use dlog_protocol::v1::members_client::MembersClient;
@@ -26,7 +27,7 @@ const REBALANCE: Duration = Duration::from_secs(300);
 const TEXT_BYTES_MAX: usize = 255;
 
 impl GroupApi {
-    /// Lets a member join a shared group, stay in it, or leave it.
+    /// Lets a member join a group of the new protocol, stay in it, or leave it.
     ///
     /// # Errors
     /// `permission_denied`, `unsupported` during an upgrade, `group_in_use`, and those of the
@@ -92,7 +93,8 @@ impl GroupApi {
         }
     }
 
-    /// A client of the node that coordinates a shared group; `None` if that is this node.
+    /// A client of the node that coordinates a group of the new protocol; `None` if that is this
+    /// node.
     async fn members_coordinator(
         &self,
         group: &str,

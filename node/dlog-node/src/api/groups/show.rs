@@ -44,7 +44,7 @@ pub(super) async fn list_here(
         members: group.members as u32,
         group: group.group,
         topic: request.topic.clone(),
-        shared: group.is_shared,
+        shared: group.has_new_protocol,
         ..GroupSummary::default()
     };
     let mut groups = Vec::from_iter(lists.into_values().flatten().map(summary));
@@ -124,8 +124,8 @@ pub(super) async fn list_all(
 }
 
 fn member(catalogue: &Catalogue, member: DescribedMember) -> GroupMember {
-    let [assignments, target] = match member.shared {
-        Some(shared) => [shared.owned, shared.target]
+    let [assignments, target] = match member.new_protocol {
+        Some(state) => [state.owned, state.target]
             .map(|partitions| assignment::by_name(catalogue, &partitions)),
         None => [assignment::assigned(member.assignment), Vec::new()],
     };
@@ -168,7 +168,7 @@ pub(super) async fn describe(
     };
     let summary = GroupSummary {
         group,
-        shared: described.is_shared(),
+        shared: described.has_new_protocol(),
         kind: described.kind,
         state: state(described.phase).into(),
         members: described.members.len() as u32,

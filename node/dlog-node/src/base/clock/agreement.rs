@@ -33,11 +33,11 @@ pub enum Verdict {
 #[derive(Debug)]
 pub struct ClockAgreement {
     monotonic: Clock,
-    state: Mutex<State>,
+    state: Mutex<ClockComparison>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ClockComparison {
     verdict: Verdict,
     /// How far the median of the nodes' clocks is ahead of this one, in milliseconds.
     correction_ms: i64,
@@ -145,7 +145,7 @@ impl ClockAgreement {
         before
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ClockComparison> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

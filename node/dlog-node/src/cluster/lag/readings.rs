@@ -149,7 +149,7 @@ async fn subscription(
     let Ok(Ok(Answer::Described(described))) = context.ask_group(group, describe).await else {
         return None;
     };
-    let mut shared = described.members.iter().filter_map(|member| member.shared.as_ref());
+    let mut shared = described.members.iter().filter_map(|member| member.new_protocol.as_ref());
     let is_outgrown = shared.any(|member| member.is_outgrown);
     Some(Subscription { topics: described.topics(), jobs: BTreeMap::new(), is_outgrown })
 }

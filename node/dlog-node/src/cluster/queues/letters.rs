@@ -10,7 +10,7 @@ use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use std::collections::{BTreeMap, BTreeSet};
 
-type Found = BTreeMap<Place, UnreadRecords>;
+type UnreadByPlace = BTreeMap<Place, UnreadRecords>;
 
 /// The names of a queue's dead-letter topic, and of the former ones that it knows.
 pub fn letter_topics(catalogue: &Catalogue, status: &Status) -> Vec<String> {
@@ -54,7 +54,7 @@ pub fn places(catalogue: &Catalogue, status: &Status) -> Vec<Place> {
 }
 
 /// The deleted parts of partitions in which the queue has letters.
-pub fn deleted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<LetterRange> {
+pub fn deleted(catalogue: &Catalogue, status: &Status, found: &UnreadByPlace) -> Vec<LetterRange> {
     let deleted_part = |&(partition, first): &(Partition, u64)| {
         let log_start = if catalogue.was_topic_deleted(partition.0) {
             Offset::MAX.0
@@ -67,7 +67,7 @@ pub fn deleted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<Let
 }
 
 /// The offsets that may have uncounted letters. They have no end if the leader didn't answer.
-pub fn uncounted(catalogue: &Catalogue, status: &Status, found: &Found) -> Vec<Span> {
+pub fn uncounted(catalogue: &Catalogue, status: &Status, found: &UnreadByPlace) -> Vec<Span> {
     let span = |(partition, place): (Partition, Place)| {
         Span::new(
             partition,

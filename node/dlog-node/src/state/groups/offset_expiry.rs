@@ -15,12 +15,12 @@ const VALID_FOR: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct OffsetExpiry {
-    state: Mutex<State>,
+    state: Mutex<ExpiryPhase>,
     answered: Notify,
 }
 
 #[derive(Default)]
-enum State {
+enum ExpiryPhase {
     #[default]
     Idle,
     Asking,
@@ -43,12 +43,12 @@ impl OffsetExpiry {
     ) -> bool {
         let mut state = self.state.lock().expect("no holder panics");
         match &*state {
-            State::Confirmed { until_ms, at, .. } if at.elapsed() < VALID_FOR => {
+            ExpiryPhase::Confirmed { until_ms, at, .. } if at.elapsed() < VALID_FOR => {
                 expires_ms <= *until_ms.bound()
             }
-            State::Asking => false,
-            State::Idle | State::Confirmed { .. } => {
-                *state = State::Asking;
+            ExpiryPhase::Asking => false,
+            ExpiryPhase::Idle | ExpiryPhase::Confirmed { .. } => {
+                *state = ExpiryPhase::Asking;
                 tokio::spawn(Arc::clone(self).ask(Arc::clone(replicas), now_ms, retention));
                 false
             }
@@ -63,8 +63,8 @@ impl OffsetExpiry {
     ) {
         let read = |catalogue: &Catalogue| Some(catalogue.expirations().of_offsets());
         let state = match replicas.confirm_unchanged(now_ms, retention, read).await {
-            Ok(until_ms) => State::Confirmed { until_ms, at: Instant::now(), is_new: true },
-            Err(_) => State::Idle,
+            Ok(until_ms) => ExpiryPhase::Confirmed { until_ms, at: Instant::now(), is_new: true },
+            Err(_) => ExpiryPhase::Idle,
         };
         *self.state.lock().expect("no holder panics") = state;
         self.answered.notify_one();
@@ -73,8 +73,8 @@ impl OffsetExpiry {
     /// Whether a confirmation has come since the last call.
     pub fn take_news(&self) -> bool {
         match &mut *self.state.lock().expect("no holder panics") {
-            State::Confirmed { is_new, .. } => std::mem::take(is_new),
-            State::Idle | State::Asking => false,
+            ExpiryPhase::Confirmed { is_new, .. } => std::mem::take(is_new),
+            ExpiryPhase::Idle | ExpiryPhase::Asking => false,
         }
     }
 

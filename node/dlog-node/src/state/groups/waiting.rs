@@ -3,7 +3,7 @@
 
 use dlog_core::MonotonicTime;
 use dlog_groups::Request;
-use dlog_groups::shared::JOINS;
+use dlog_groups::consumer_group::JOINS;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The heartbeat of a shared group's member, and its answer.
+//! The heartbeat of a member of the new protocol, and its answer.
 
 use super::assignor::Assignor;
 use crate::request::Partition;
@@ -27,7 +27,7 @@ pub struct Beat {
     /// It rises from 1, so that a call that arrives late releases nothing. Kafka's members have
     /// none.
     pub sequence: Option<u64>,
-    /// Whether its join makes a classic group shared. dlog's own members are refused there.
+    /// Whether its join converts a classic group. dlog's own members are refused there.
     pub converts: bool,
     pub client: String,
     pub host: String,
@@ -74,7 +74,7 @@ pub struct Assignment {
     pub is_known: bool,
 }
 
-/// The part of a member's description that only a shared group has.
+/// The part of a member's description that only a group of the new protocol has.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberState {
     pub epoch: i32,

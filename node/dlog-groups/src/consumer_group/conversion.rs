@@ -1,11 +1,11 @@
-//! Turns a classic group into a shared one and back, while its members go on reading.
+//! Turns a classic group into one of the new protocol and back, while its members go on reading.
 //!
 //! The group's stored value decides what it is: one with members is classic, whatever keys of
-//! shared members there are. So a conversion writes those keys before that value, or deletes them
-//! after it, and each prefix of it is the group before or the group after.
+//! members of the new protocol there are. So a conversion writes those keys before that value, or
+//! deletes them after it, and each prefix of it is the group before or the group after.
 
 use super::member::classic::{Classic, by_id};
-use super::{Member, SharedGroup};
+use super::{ConsumerGroup, Member};
 use crate::changes::Change;
 use crate::machine::Topics;
 use crate::request::{CONSUMER, Join};
@@ -14,10 +14,10 @@ use dlog_core::MonotonicTime;
 use dlog_core::limits::MIB;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A larger group may not fit into the one value of a classic group, and stays shared.
+/// A larger group may not fit into the one value of a classic group, and keeps the new protocol.
 const CLASSIC_BYTES_MAX: usize = MIB / 2;
 
-impl SharedGroup {
+impl ConsumerGroup {
     /// The group in which these members own what they may be reading. `None` unless they are
     /// consumers whose assignments the coordinator can make.
     pub(crate) fn of_classic(
@@ -25,11 +25,11 @@ impl SharedGroup {
         now: MonotonicTime,
         value: GroupValue,
         topics: &dyn Topics,
-    ) -> Option<SharedGroup> {
+    ) -> Option<ConsumerGroup> {
         if value.kind != CONSUMER {
             return None;
         }
-        let mut group = SharedGroup::new(name, value.generation);
+        let mut group = ConsumerGroup::new(name, value.generation);
         let mut claims = Vec::new();
         for stored in value.members {
             let id = stored.member.clone();
@@ -69,7 +69,7 @@ impl SharedGroup {
         self.members.values().all(owns_its_topics) && self.owned.len() == partitions as usize
     }
 
-    /// The changes that store a group of [`SharedGroup::of_classic`].
+    /// The changes that store a group of [`ConsumerGroup::of_classic`].
     pub(crate) fn store(&self, wall_ms: i64) -> Vec<Change> {
         let of_member =
             |(id, member): (&String, &Member)| (member_key(&self.name, id), Some(member.encode()));
@@ -101,8 +101,8 @@ impl SharedGroup {
         self.classic_value(generation, None, topics)
     }
 
-    /// The classic group in which a static member returns to the place of the last shared one, if
-    /// nothing has to move. It leads, since only a leader watches for new partitions.
+    /// The classic group in which a static member returns to the place of the last one of the new
+    /// protocol, if nothing has to move. It leads, since only a leader watches for new partitions.
     pub(crate) fn to_classic_for(&self, join: &Join, topics: &dyn Topics) -> Option<GroupValue> {
         let (id, last) = self.holder(join.instance.as_ref())?;
         let subscribed = Classic::new(join.protocols.clone()).subscribed()?;

@@ -1,4 +1,4 @@
-//! ConsumerGroupDescribe: the members of shared groups, with their targets.
+//! ConsumerGroupDescribe: the members of groups of the new protocol, with their targets.
 
 use super::ask;
 use super::listing::state;
@@ -46,7 +46,7 @@ async fn describe(broker: &Broker, name: &str) -> Result<DescribedGroup, Respons
     )
     .await?
     {
-        Answer::Described(group) if group.is_shared() => Ok(DescribedGroup::default()
+        Answer::Described(group) if group.has_new_protocol() => Ok(DescribedGroup::default()
             .with_group_state(state(group.phase, true).into())
             .with_group_epoch(group.generation)
             .with_assignment_epoch(group.generation)
@@ -64,21 +64,27 @@ async fn describe(broker: &Broker, name: &str) -> Result<DescribedGroup, Respons
 }
 
 fn member(broker: &Broker, member: DescribedMember) -> Result<Member, ResponseError> {
-    let shared = member.shared.ok_or(ResponseError::UnknownServerError)?;
+    let member_state = member.new_protocol.ok_or(ResponseError::UnknownServerError)?;
     Ok(Member::default()
         .with_member_id(member.member.into())
         .with_instance_id(member.instance.map(Into::into))
-        .with_rack_id(shared.rack.map(Into::into))
-        .with_member_epoch(shared.epoch)
+        .with_rack_id(member_state.rack.map(Into::into))
+        .with_member_epoch(member_state.epoch)
         .with_client_id(member.client.into())
         .with_client_host(member.host.into())
         .with_subscribed_topic_names(
-            shared.subscription.names.iter().cloned().map(|it| TopicName(it.into())).collect(),
+            member_state
+                .subscription
+                .names
+                .iter()
+                .cloned()
+                .map(|it| TopicName(it.into()))
+                .collect(),
         )
-        .with_subscribed_topic_regex(Some(shared.subscription.pattern.clone().into()))
-        .with_assignment(assignment(broker, &shared.owned)?)
-        .with_target_assignment(assignment(broker, &shared.target)?)
-        .with_member_type(if shared.is_classic { CLASSIC } else { CONSUMER }))
+        .with_subscribed_topic_regex(Some(member_state.subscription.pattern.clone().into()))
+        .with_assignment(assignment(broker, &member_state.owned)?)
+        .with_target_assignment(assignment(broker, &member_state.target)?)
+        .with_member_type(if member_state.is_classic { CLASSIC } else { CONSUMER }))
 }
 
 fn assignment(broker: &Broker, partitions: &[Partition]) -> Result<Assignment, ResponseError> {

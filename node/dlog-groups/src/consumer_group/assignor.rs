@@ -1,4 +1,4 @@
-//! Computes the target of a shared group from the previous one.
+//! Computes the target of a group of the new protocol from the previous one.
 
 use crate::request::Partition;
 use dlog_core::{PartitionIndex, TopicId};

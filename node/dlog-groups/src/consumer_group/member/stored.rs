@@ -1,7 +1,7 @@
-//! The stored form of a shared group's member.
+//! The stored form of a member of the new protocol.
 
 use super::{Classic, Member};
-use crate::shared::{Assignor, Subscription};
+use crate::consumer_group::{Assignor, Subscription};
 use crate::state::ProtocolValue;
 use dlog_core::{LogIndex, MonotonicTime, PartitionIndex, TopicId};
 use prost::Message as _;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 impl Member {
-    pub(in crate::shared) fn encode(&self) -> Vec<u8> {
+    pub(in crate::consumer_group) fn encode(&self) -> Vec<u8> {
         let mut owned = BTreeMap::<u64, OwnedValue>::new();
         for (partition @ (topic, index), since) in &self.owned {
             let value = owned.entry(topic.0).or_default();
@@ -45,7 +45,7 @@ impl Member {
     }
 
     /// Its timeouts start again, and its target is to keep what it has.
-    pub(in crate::shared) fn decode(
+    pub(in crate::consumer_group) fn decode(
         now: MonotonicTime,
         bytes: &[u8],
     ) -> Result<Member, prost::DecodeError> {

@@ -1,7 +1,7 @@
-//! Shared groups.
+//! Groups of the new protocol.
 
 use super::*;
-use crate::shared::{Assignment, Beat, JOINS, LEAVES, PAUSES, Subscription};
+use crate::consumer_group::{Assignment, Beat, JOINS, LEAVES, PAUSES, Subscription};
 use dlog_core::LogIndex;
 
 pub(super) const TOPIC: TopicId = TopicId(1);
@@ -136,7 +136,7 @@ fn below_level_10_a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
         || Request::Join(Join { group: "g".into(), names_id_first: false, ..joins("c", "") });
     world.beat(&mut a);
     assert_eq!(world.commit_as(&a, a.epoch, 0), Ok(()));
-    assert_eq!(world.call(classic()), Err(GroupError::Shared));
+    assert_eq!(world.call(classic()), Err(GroupError::NewProtocol));
     assert_eq!(world.commit_as(&member("", 1), -1, 0), Err(GroupError::UnknownMember));
     assert_eq!(
         world.call(Request::Delete { group: "g".into(), keeps_settings: false }),
@@ -155,7 +155,7 @@ fn below_level_10_a_group_has_one_protocol_at_a_time_and_keeps_its_offsets() {
         "offsets expire from the last leave"
     );
     world.send(classic());
-    assert_eq!(world.call(next(&mut member("b", 1))), Err(GroupError::NotShared));
+    assert_eq!(world.call(next(&mut member("b", 1))), Err(GroupError::ClassicProtocol));
     let offsets = world.call(Request::Offsets { group: "g".into(), partitions: None });
     assert!(matches!(offsets, Ok(Answer::Offsets(offsets)) if offsets.len() == 1));
 }
@@ -192,9 +192,9 @@ fn a_patterns_matches_count_once_and_new_topics_expel_nobody() {
             world.beat(member);
         }
     }
-    let described = world.coordinator.shared["g"].describe();
+    let described = world.coordinator.consumer_groups["g"].describe();
     assert_eq!((described.members.len(), described.topics().len()), (150, 1200));
-    assert!(described.members.iter().flat_map(|it| &it.shared).all(|it| it.is_outgrown));
+    assert!(described.members.iter().flat_map(|it| &it.new_protocol).all(|it| it.is_outgrown));
 }
 
 fn of_kafka(id: &str, instance: &str) -> Beat {
@@ -305,9 +305,14 @@ impl Storm {
     }
 
     fn assert_single_owners(&self, seed: u64) {
+        let stored = self
+            .world
+            .coordinator
+            .consumer_groups
+            .values()
+            .flat_map(|group| group.describe().members);
         let stored =
-            self.world.coordinator.shared.values().flat_map(|group| group.describe().members);
-        let stored = stored.flat_map(|member| member.shared.expect("it is shared").owned).collect();
+            stored.flat_map(|member| member.new_protocol.expect("it is shared").owned).collect();
         for owned in [
             stored,
             Vec::from_iter(self.members.iter().flat_map(|member| member.owned.clone()).flatten()),

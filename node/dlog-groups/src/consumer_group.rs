@@ -1,4 +1,5 @@
-//! A shared group: the coordinator assigns the partitions, and only those that move pause.
+//! A consumer group of the new protocol (KIP-848): the coordinator assigns the partitions, and only
+//! those that move pause.
 //!
 //! When members or their topics change, the group's *epoch* rises, and it gets a new *target*: who
 //! should own what. Each member then comes closer to its target with its own heartbeats:
@@ -46,7 +47,7 @@ pub(crate) fn topics_of<'a>(all: impl Iterator<Item = &'a Arc<Subscription>>) ->
 }
 
 /// Invariants: `owned` has exactly the members' partitions, and `bytes` is the sum of their sizes.
-pub(crate) struct SharedGroup {
+pub(crate) struct ConsumerGroup {
     name: String,
     epoch: i32,
     members: BTreeMap<String, Member>,
@@ -58,11 +59,11 @@ pub(crate) struct SharedGroup {
     earliest_deadline: MonotonicTime,
 }
 
-impl SharedGroup {
+impl ConsumerGroup {
     /// A group without members, which continues after this epoch or generation.
-    pub(crate) fn new(name: &str, epoch: i32) -> SharedGroup {
+    pub(crate) fn new(name: &str, epoch: i32) -> ConsumerGroup {
         let (members, owned, bytes, earliest_deadline) = Default::default();
-        SharedGroup {
+        ConsumerGroup {
             name: name.to_owned(),
             epoch,
             members,
@@ -175,7 +176,7 @@ impl SharedGroup {
         member.needs_lookup(now, beat).then(|| Subscription::clone(&member.subscription))
     }
 
-    /// Takes what a heartbeat says. [`SharedGroup::assign`] answers it at the end of the step.
+    /// Takes what a heartbeat says. [`ConsumerGroup::assign`] answers it at the end of the step.
     pub(crate) fn hear(
         &mut self,
         now: Now,

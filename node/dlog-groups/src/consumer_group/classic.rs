@@ -1,4 +1,4 @@
-//! Answers the members of Kafka's classic protocol in a shared group.
+//! Answers the members of Kafka's classic protocol in a group of the new protocol.
 //!
 //! | their request | its meaning here |
 //! |---|---|
@@ -9,7 +9,7 @@
 //! Its generation is its epoch. No answer names a leader, so no member assigns.
 
 use super::member::classic::{Classic, by_id};
-use super::{Beat, Member, SharedGroup, Subscription};
+use super::{Beat, ConsumerGroup, Member, Subscription};
 use crate::changes::Change;
 use crate::error::GroupError;
 use crate::machine::{Now, Topics};
@@ -20,14 +20,14 @@ use crate::request::{
 use dlog_core::MonotonicTime;
 use std::collections::BTreeSet;
 
-impl SharedGroup {
+impl ConsumerGroup {
     /// Refuses a client that can't be a member, and returns the protocol that all have.
     pub(crate) fn check_join(&self, join: &Join) -> Result<String, GroupError> {
         if !(SESSION_MIN..=SESSION_MAX).contains(&join.session) {
             return Err(GroupError::Session);
         }
         if join.kind != CONSUMER || Classic::new(join.protocols.clone()).subscribed().is_none() {
-            return Err(GroupError::Shared);
+            return Err(GroupError::NewProtocol);
         }
         // Without a common protocol, the group couldn't become classic again.
         let all_speak = |name: &&String| {
@@ -72,7 +72,7 @@ impl SharedGroup {
         let (id, replaced) = self.admit(&join)?;
         let known = self.members.get(&id);
         if known.is_some_and(|member| !member.is_known_to(topics)) {
-            return Err(GroupError::Shared);
+            return Err(GroupError::NewProtocol);
         }
         let mut classic = Classic::new(join.protocols);
         classic.forbidden = join.forbidden;

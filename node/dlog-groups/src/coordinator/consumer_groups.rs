@@ -1,12 +1,12 @@
-//! The requests of shared groups. A group is shared while it has shared members, and classic
-//! otherwise.
+//! The requests of groups of the new protocol. A group has that protocol while it has such members,
+//! and classic otherwise.
 
 use super::{Coordinator, Outcome, is_name};
+use crate::consumer_group::{Beat, ConsumerGroup, JOINS, LEAVES, PAUSES};
 use crate::error::GroupError;
 use crate::group::{Caller, Group};
 use crate::machine::{Now, StateView};
 use crate::request::{Answer, Leaver, PhaseName};
-use crate::shared::{Beat, JOINS, LEAVES, PAUSES, SharedGroup};
 use crate::state::{MEMBERS, member_of};
 use dlog_core::MonotonicTime;
 use std::time::Duration;
@@ -31,12 +31,12 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
                 continue;
             }
             let new = || {
-                SharedGroup::new(
+                ConsumerGroup::new(
                     name,
                     self.groups.remove(name).map_or(0, |group| group.generation()),
                 )
             };
-            self.shared
+            self.consumer_groups
                 .entry(name.to_owned())
                 .or_insert_with(new)
                 .load_member(now, member, &value)?;
@@ -50,7 +50,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         let changes = &mut outcome.changes;
         if beat.epoch > JOINS
             && let Some(subscription) = self
-                .shared
+                .consumer_groups
                 .get(&group)
                 .and_then(|it| it.outdated_subscription(now.monotonic, &beat))
         {
@@ -58,7 +58,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
         }
         // An answer lets the member read for another session, which a deposed leader can't promise.
         outcome.reads = true;
-        let known = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
+        let known = self.consumer_groups.get_mut(&group).ok_or(GroupError::UnknownMember);
         let result = match beat.epoch {
             LEAVES => known.and_then(|it| {
                 it.leave(now.expiry_base_ms(), &Leaver { member, instance: beat.instance }, changes)
@@ -74,9 +74,9 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
 
     fn hear(&mut self, now: Now, beat: Beat, outcome: &mut Outcome<C>) -> Result<(), GroupError> {
         let changes = &mut outcome.changes;
-        if let Some(group) = self.shared.get_mut(&beat.group) {
+        if let Some(group) = self.consumer_groups.get_mut(&beat.group) {
             if !beat.converts && beat.epoch == JOINS && group.has_only_classic_members() {
-                return Err(GroupError::NotShared);
+                return Err(GroupError::ClassicProtocol);
             }
             return group.hear(now, beat, changes);
         }
@@ -89,29 +89,29 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             return Err(GroupError::Queue);
         }
         if classic.is_some_and(|group| group.phase() != PhaseName::Empty) {
-            return self.make_shared(now, beat, outcome);
+            return self.convert_to_new_protocol(now, beat, outcome);
         }
-        let mut group = SharedGroup::new(&name, classic.map_or(0, Group::generation));
+        let mut group = ConsumerGroup::new(&name, classic.map_or(0, Group::generation));
         group.hear(now, beat, changes)?;
         self.groups.remove(&name);
-        self.shared.insert(name, group);
+        self.consumer_groups.insert(name, group);
         Ok(())
     }
 
     /// Applies the timeouts, which a `pause` of the process extends, and answers the step's
     /// heartbeats.
-    pub(super) fn finish_shared(
+    pub(super) fn finish_heartbeats(
         &mut self,
         now: Now,
         pause: Option<Duration>,
         outcome: &mut Outcome<C>,
     ) {
-        for group in self.shared.values_mut() {
+        for group in self.consumer_groups.values_mut() {
             pause.into_iter().for_each(|pause| group.forgive(pause));
             group.remove_late(now.monotonic, now.expiry_base_ms(), &mut outcome.changes);
         }
         self.restore_classic_groups(now.monotonic, &mut outcome.changes);
-        self.shared.retain(|name, group| {
+        self.consumer_groups.retain(|name, group| {
             group.retarget(now.expiry_base_ms(), &mut outcome.changes);
             if group.len() == 0 {
                 self.groups.insert(
@@ -122,7 +122,7 @@ impl<C: Caller, const EPOCH_MAX: i16> Coordinator<C, EPOCH_MAX> {
             group.len() > 0
         });
         for Heard { group, member, caller } in self.heard.drain(..) {
-            let group = self.shared.get_mut(&group).ok_or(GroupError::UnknownMember);
+            let group = self.consumer_groups.get_mut(&group).ok_or(GroupError::UnknownMember);
             let assignment =
                 group.and_then(|group| group.assign(now.monotonic, &member, &mut outcome.changes));
             outcome.answers.push((caller, assignment.map(Answer::Shared)));

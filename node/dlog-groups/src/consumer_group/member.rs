@@ -1,4 +1,4 @@
-//! One member of a shared group.
+//! One member of a group of the new protocol.
 
 pub(super) mod classic;
 mod stored;
@@ -288,7 +288,7 @@ impl Member {
             host: self.host.clone(),
             metadata: Bytes::new(),
             assignment: Bytes::new(),
-            shared: Some(MemberState {
+            new_protocol: Some(MemberState {
                 epoch: self.epoch,
                 is_classic: self.classic.is_some(),
                 rack: self.rack.clone(),

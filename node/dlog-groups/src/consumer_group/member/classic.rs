@@ -3,9 +3,9 @@
 
 use super::Member;
 use crate::consumer_format::{self, NamedPartitions, Subscribed};
+use crate::consumer_group::Subscription;
 use crate::machine::Topics;
 use crate::request::{Partition, Rights};
-use crate::shared::Subscription;
 use crate::state::{MemberValue, ProtocolValue};
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
@@ -19,23 +19,23 @@ const STREAMS: &str = "stream";
 const COOPERATIVE_STICKY: &str = "cooperative-sticky";
 
 #[derive(Default)]
-pub(in crate::shared) struct Classic {
+pub(in crate::consumer_group) struct Classic {
     /// As it has offered them, for the time when the group is classic again. There is at least one.
-    pub(in crate::shared) protocols: Vec<(String, Bytes)>,
+    pub(in crate::consumer_group) protocols: Vec<(String, Bytes)>,
     /// It was told to join again, and is removed unless it does so by then.
     pub(super) join_by: Option<MonotonicTime>,
     /// The topics of its subscription that it may not read, and so doesn't get.
-    pub(in crate::shared) forbidden: BTreeSet<String>,
+    pub(in crate::consumer_group) forbidden: BTreeSet<String>,
     /// The index of the catalogue in which a heartbeat has last looked those up.
-    pub(in crate::shared) rights_as_of: LogIndex,
+    pub(in crate::consumer_group) rights_as_of: LogIndex,
 }
 
 impl Classic {
-    pub(in crate::shared) fn new(protocols: Vec<(String, Bytes)>) -> Classic {
+    pub(in crate::consumer_group) fn new(protocols: Vec<(String, Bytes)>) -> Classic {
         Classic { protocols, ..Classic::default() }
     }
 
-    pub(in crate::shared) fn look_up(
+    pub(in crate::consumer_group) fn look_up(
         &self,
         names: BTreeSet<String>,
         topics: &dyn Topics,
@@ -46,40 +46,40 @@ impl Classic {
     }
 
     /// What the member subscribes to. `None` if the coordinator can't assign to it.
-    pub(in crate::shared) fn subscribed(&self) -> Option<Subscribed> {
+    pub(in crate::consumer_group) fn subscribed(&self) -> Option<Subscribed> {
         let (name, metadata) = self.protocols.first()?;
         if name == STREAMS { None } else { consumer_format::subscription(metadata) }
     }
 
     /// The partitions of its assignment. `None` if that has data of its assignor, which the
     /// coordinator's assignments would lack.
-    pub(in crate::shared) fn assigned(&self, assignment: &[u8]) -> Option<NamedPartitions> {
+    pub(in crate::consumer_group) fn assigned(&self, assignment: &[u8]) -> Option<NamedPartitions> {
         let (partitions, user_data) = consumer_format::assignment(assignment)?;
         let needs_no_data = self.protocols.iter().all(|(name, _)| name == COOPERATIVE_STICKY);
         (user_data.is_empty() || needs_no_data).then_some(partitions)
     }
 
-    pub(in crate::shared) fn speaks(&self, protocol: &str) -> bool {
+    pub(in crate::consumer_group) fn speaks(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|(name, _)| name == protocol)
     }
 
-    pub(in crate::shared) fn bytes(&self) -> usize {
+    pub(in crate::consumer_group) fn bytes(&self) -> usize {
         let of_protocol = |(name, metadata): &(String, Bytes)| name.len() + metadata.len();
         self.protocols.iter().map(|it| super::TOPIC_BYTES + of_protocol(it)).sum()
     }
 
-    pub(in crate::shared) fn stored(&self) -> Vec<ProtocolValue> {
+    pub(in crate::consumer_group) fn stored(&self) -> Vec<ProtocolValue> {
         let protocols = self.protocols.iter().cloned();
         protocols.map(|(name, metadata)| ProtocolValue { name, metadata }).collect()
     }
 
-    pub(in crate::shared) fn load(stored: Vec<ProtocolValue>) -> Classic {
+    pub(in crate::consumer_group) fn load(stored: Vec<ProtocolValue>) -> Classic {
         Classic::new(stored.into_iter().map(|it| (it.name, it.metadata)).collect())
     }
 }
 
 /// Leaves out the partitions that don't exist.
-pub(in crate::shared) fn by_id(
+pub(in crate::consumer_group) fn by_id(
     named: &NamedPartitions,
     topics: &dyn Topics,
 ) -> BTreeSet<Partition> {
@@ -94,8 +94,8 @@ pub(in crate::shared) fn by_id(
 }
 
 impl Member {
-    /// A member of a classic group that becomes shared. It has no partitions yet.
-    pub(in crate::shared) fn of_classic(
+    /// A member of a classic group that is converted. It has no partitions yet.
+    pub(in crate::consumer_group) fn of_classic(
         now: MonotonicTime,
         value: MemberValue,
         generation: i32,
@@ -123,7 +123,11 @@ impl Member {
     }
 
     /// The member as a classic group stores it.
-    pub(in crate::shared) fn to_classic(&self, id: &str, topics: &dyn Topics) -> MemberValue {
+    pub(in crate::consumer_group) fn to_classic(
+        &self,
+        id: &str,
+        topics: &dyn Topics,
+    ) -> MemberValue {
         let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
         MemberValue {
             member: id.to_owned(),
@@ -138,7 +142,7 @@ impl Member {
     }
 
     /// All that it may read.
-    pub(in crate::shared) fn classic_assignment(&self, topics: &dyn Topics) -> Bytes {
+    pub(in crate::consumer_group) fn classic_assignment(&self, topics: &dyn Topics) -> Bytes {
         let kept = Vec::from_iter(self.owned.keys().filter(|it| !self.revoked.contains(it)));
         let of_topic = |partitions: &[&Partition]| {
             let indexes = partitions.iter().map(|(_, index)| index.0).collect();
@@ -149,16 +153,16 @@ impl Member {
     }
 
     /// An older catalogue may lack the names of its partitions, and take those for released.
-    pub(in crate::shared) fn is_known_to(&self, topics: &dyn Topics) -> bool {
+    pub(in crate::consumer_group) fn is_known_to(&self, topics: &dyn Topics) -> bool {
         self.as_of <= topics.as_of()
     }
 
-    pub(in crate::shared) fn is_revoking(&self) -> bool {
+    pub(in crate::consumer_group) fn is_revoking(&self) -> bool {
         !self.revoked.is_empty()
     }
 
     /// Extends its session. Returns whether its topics have changed, since it doesn't watch them.
-    pub(in crate::shared) fn hear_classic(
+    pub(in crate::consumer_group) fn hear_classic(
         &mut self,
         now: MonotonicTime,
         topics: Option<&dyn Topics>,
@@ -168,7 +172,7 @@ impl Member {
     }
 
     /// Returns whether its topics have changed.
-    pub(in crate::shared) fn take_rights(
+    pub(in crate::consumer_group) fn take_rights(
         &mut self,
         now: MonotonicTime,
         rights: Rights,
@@ -190,7 +194,7 @@ impl Member {
     }
 
     /// Whether it has to join again to come closer to its target. Its time for that then runs.
-    pub(in crate::shared) fn must_join(
+    pub(in crate::consumer_group) fn must_join(
         &mut self,
         now: MonotonicTime,
         epoch: i32,

@@ -1,12 +1,12 @@
-//! ConsumerGroupHeartbeat: Kafka's consumers as members of a shared group (KIP-848).
+//! ConsumerGroupHeartbeat: Kafka's consumers as members of a group of the new protocol (KIP-848).
 
 use super::membership::Client;
 use super::pattern::Pattern;
 use crate::{Broker, topic_ids};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogIndex, PartitionIndex};
+use dlog_groups::consumer_group::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::request::Partition;
-use dlog_groups::shared::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::{Answer, Request};
 use dlog_node::api::admin::group_session;
 use dlog_node::api::groups::finding::catalogue_for;
