@@ -433,8 +433,7 @@ SECURITY = [
         "permissions.nothing_granted/InitProducerId, cluster/*",
     ),
     Known(
-        "Describe, Alter and All on the cluster are the [roles](security.md#permissions) viewer, "
-        "operator and admin.",
+        "Describe, Alter and All on the cluster are the [roles](security.md#permissions) viewer, operator and admin.",
         "All three see every topic and the nodes' settings. Only an admin reads every topic, and sees or changes "
         "ACLs and quotas.",
         "permissions.cluster_operations/(DESCRIBE, operations: 256 -> 1280|ALTER, operations: 384 -> 1408)",

@@ -43,8 +43,8 @@ fn assert_has_its_records(cluster: &Cluster, dir: &Path) {
 
 /// The backup of version 0.9 would take `unsupported` for a cluster without groups or queues.
 #[track_caller]
-fn assert_serves_nobody(node: &Node) {
-    for line in ["group list", "queue list", "topic create new"] {
+fn assert_refuses(node: &Node, lines: &[&str]) {
+    for line in lines {
         let command = Verb::new(&node.options().client_address(), line.split(' '));
         let ran = command.args(["--timeout", "1s"]).run();
         assert!(ran.code != Some(0) && !ran.stderr.contains("unsupported"), "{ran}");
@@ -83,7 +83,7 @@ fn it_waits_for_every_member_until_that_is_removed_and_a_new_node_then_joins() {
     wait::until("it says for whom it waits", wait::LONG, || {
         cluster.nodes[0].stderr().contains("node n2 doesn't answer").then_some(())
     });
-    assert_serves_nobody(&cluster.nodes[0]);
+    assert_refuses(&cluster.nodes[0], &["group list", "queue list", "topic create new"]);
 
     cluster.nodes[1].start();
     await_obstacle(&cluster, "node n3 doesn't answer");
@@ -135,7 +135,8 @@ mod slow {
         wait::until("it says for whom it waits", wait::LONG, || {
             cluster.nodes[1].stderr().contains("node n3 doesn't answer").then_some(())
         });
-        assert_serves_nobody(&cluster.nodes[1]);
+        // A change would find its way to n1, which serves it.
+        assert_refuses(&cluster.nodes[1], &["group list", "queue list"]);
         for topic in ["flights", "__coordinator"] {
             let described =
                 at_old(&cluster, &format!("topic describe {topic} -o json")).ok().json();
