@@ -88,7 +88,8 @@ class Rendering(unittest.TestCase):
             objects = render({"listeners": [{**LISTENER, "type": kind, "hosts": hosts}]})
             [own] = objects["Service/dlog-external-1"]["spec"]["ports"]
             self.assertEqual((own["port"], own.get("nodePort")), (port, node_port), kind)
-            self.assertIn(':7411","h:31001"]', objects["ConfigMap/dlog"]["data"]["dlog-1.toml"])
+            annotations = objects["StatefulSet/dlog"]["spec"]["template"]["metadata"]["annotations"]
+            self.assertIn(':7411","h:31001"]', annotations["dlog/settings-1"])
 
     def test_the_job_is_absent_under_maintenance_and_restarts_no_node(self) -> None:
         objects = render({"apply": APPLY})
