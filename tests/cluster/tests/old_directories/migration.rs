@@ -45,10 +45,13 @@ fn assert_has_its_records(cluster: &Cluster, dir: &Path) {
 #[track_caller]
 fn assert_refuses(node: &Node, lines: &[&str]) {
     for line in lines {
-        let command = Verb::new(&node.options().client_address(), line.split(' '));
-        let ran = command.args(["--timeout", "1s"]).run();
-        assert!(ran.code != Some(0) && !ran.stderr.contains("unsupported"), "{ran}");
-        assert!(ran.stderr.contains("serves no client"), "{ran}");
+        // On a busy machine, the short timeout may pass before the refusal arrives.
+        wait::until_ok("the node refuses", wait::LONG, || {
+            let command = Verb::new(&node.options().client_address(), line.split(' '));
+            let ran = command.args(["--timeout", "1s"]).run();
+            assert!(ran.code != Some(0) && !ran.stderr.contains("unsupported"), "{ran}");
+            if ran.stderr.contains("serves no client") { Ok(()) } else { Err(ran.to_string()) }
+        });
     }
 }
 
@@ -137,11 +140,16 @@ mod slow {
         });
         // A change would find its way to n1, which serves it.
         assert_refuses(&cluster.nodes[1], &["group list", "queue list"]);
-        for topic in ["flights", "__coordinator"] {
-            let described =
-                at_old(&cluster, &format!("topic describe {topic} -o json")).ok().json();
-            assert!(partitions(&described).iter().all(|it| it["leader"] == "n1"), "{described}");
-        }
+        let leaders = |topic: &str| {
+            let line = format!("topic describe {topic} -o json");
+            let described = partitions(&at_old(&cluster, &line).ok().json());
+            Vec::from_iter(described.iter().map(|it| it["leader"].as_str().map(str::to_owned)))
+        };
+        wait::until("n1 leads all partitions", wait::LONG, || {
+            leaders("flights").iter().all(|it| it.as_deref() == Some("n1")).then_some(())
+        });
+        // Here n2 has the longer logs, so n1 can't win either.
+        assert!(leaders("__coordinator").iter().all(Option::is_none));
 
         cluster.restart(2);
         cluster.nodes[1].wait_ready();
