@@ -2,8 +2,8 @@
 
 use crate::{Error, Isolation, Offset, Start};
 use dlog_core::error::ErrorCode;
-use dlog_core::queue::Settings;
 use dlog_core::queue::settings::{self, COMMITTED, UNCOMMITTED};
+use dlog_core::queue::{Begin, Settings};
 use dlog_protocol::v1;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,13 +51,12 @@ impl QueueSettings {
         self.texts().map(drop)
     }
 
-    /// The settings as the cluster stores them. This is for dlog's own commands.
-    #[doc(hidden)]
-    pub fn texts(&self) -> Result<BTreeMap<String, String>, Error> {
+    /// The settings as the cluster stores them.
+    pub(super) fn texts(&self) -> Result<BTreeMap<String, String>, Error> {
         let from = |from| match from {
-            Start::Earliest => Ok("earliest".to_owned()),
-            Start::Latest => Ok("latest".to_owned()),
-            Start::Time(time) => Ok(format!("@{}", time.0)),
+            Start::Earliest => Ok(Begin::Earliest.text()),
+            Start::Latest => Ok(Begin::Latest.text()),
+            Start::Time(time) => Ok(Begin::At(time).text()),
             _ => Err(invalid(
                 "a queue begins at earliest, at latest, or at a time; a seek moves it elsewhere",
             )),
@@ -134,6 +133,10 @@ pub struct QueueDescription {
     pub jobs: JobCounts,
     /// By topic and partition.
     pub partitions: Vec<QueuePartition>,
+    /// The settings that somebody has set, as the cluster stores them. This is for dlog's own
+    /// commands.
+    #[doc(hidden)]
+    pub own_settings: BTreeMap<String, String>,
 }
 
 /// A queue's state in one partition.
@@ -256,7 +259,7 @@ impl QueueDescription {
             } else {
                 Isolation::Uncommitted
             },
-            remembers_dead: settings.remembers,
+            remembers_dead: settings.remembers_dead,
             dead_waiting: Some(details.dead_waiting),
             is_dead_incomplete: details.dead_incomplete,
             died: Some(details.died),
@@ -264,6 +267,7 @@ impl QueueDescription {
             is_full: described.full,
             jobs: JobCounts::new(described.jobs),
             partitions: partitions.collect(),
+            own_settings: own,
         };
         details.delays.into_iter().for_each(|delays| description.add_delays(delays));
         Ok(description)

@@ -24,7 +24,7 @@ impl Admin {
         topics: &[&str],
         settings: &QueueSettings,
     ) -> Result<(), Error> {
-        self.change_queue(v1::QueueMode::Create, queue, topics, settings).await
+        self.change_queue(v1::QueueMode::Create, queue, topics, settings.texts()?).await
     }
 
     /// Adds topics to a queue, and changes its settings. [`Admin::delete_group`] removes topics.
@@ -37,7 +37,7 @@ impl Admin {
         topics: &[&str],
         settings: &QueueSettings,
     ) -> Result<(), Error> {
-        self.change_queue(v1::QueueMode::Alter, queue, topics, settings).await
+        self.change_queue(v1::QueueMode::Alter, queue, topics, settings.texts()?).await
     }
 
     /// Alters a queue, or creates it if it doesn't exist.
@@ -50,15 +50,17 @@ impl Admin {
         topics: &[&str],
         settings: &QueueSettings,
     ) -> Result<(), Error> {
-        self.change_queue(v1::QueueMode::Unspecified, queue, topics, settings).await
+        self.change_queue(v1::QueueMode::Unspecified, queue, topics, settings.texts()?).await
     }
 
-    async fn change_queue(
+    /// The same with settings as the cluster stores them. This is for dlog's own commands.
+    #[doc(hidden)]
+    pub async fn change_queue(
         &self,
         mode: v1::QueueMode,
         queue: &str,
         topics: &[&str],
-        settings: &QueueSettings,
+        settings: std::collections::BTreeMap<String, String>,
     ) -> Result<(), Error> {
         let request = v1::ConfigureQueueRequest {
             queue: queue.to_owned(),
@@ -67,7 +69,7 @@ impl Admin {
                 .iter()
                 .map(|topic| super::topic_name(topic).map(|name| name.to_string()))
                 .collect::<Result<_, _>>()?,
-            settings: settings.texts()?,
+            settings,
             ..v1::ConfigureQueueRequest::default()
         };
         self.configure_queue(request).await.map(drop)

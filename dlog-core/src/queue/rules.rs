@@ -32,7 +32,7 @@ pub fn check_definition(settings: &Settings, topics: &BTreeSet<String>) -> Resul
             "{topic} can't be both a topic of the queue and its dead-letter topic"
         ));
     }
-    if !settings.remembers && settings.dead_letter.is_none() {
+    if !settings.remembers_dead && settings.dead_letter.is_none() {
         return Err("only a queue with a dead-letter topic can forget its dead jobs".to_owned());
     }
     Ok(())

@@ -1,9 +1,12 @@
 //! The settings of a queue. They are stored and sent as texts, with the names and defaults of
 //! Kafka's group settings.
 
+mod table;
+
+pub use table::{Setting, TABLE, Values};
+
 use crate::{TimestampMs, TopicName};
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// How long a job stays locked, in milliseconds.
@@ -12,22 +15,21 @@ pub const LOCK: &str = "share.record.lock.duration.ms";
 pub const DELIVERIES: &str = "share.delivery.count.limit";
 /// The most locked jobs of one partition.
 pub const MAX_LOCKED: &str = "share.partition.max.record.locks";
-/// The wait before a job's second delivery, in milliseconds. Kafka has no such setting.
+/// The wait before a job's second delivery, in milliseconds.
 pub const RETRY_DELAY: &str = "share.retry.delay.ms";
-/// Whether each partition has one job in flight, in the order of offsets. Kafka has no such
-/// setting.
+/// Whether each partition has one job in flight, in the order of offsets.
 pub const ORDERED: &str = "share.ordered.delivery.enable";
 /// The longest delay that a producer may set, in milliseconds. With 0, the queue doesn't read
-/// [`DELIVER_AT`](super::DELIVER_AT). Kafka has no such setting.
+/// [`DELIVER_AT`](super::DELIVER_AT).
 pub const DELAY_MAX: &str = "share.delivery.delay.max.ms";
 /// The same while [`DELAY_MAX`] isn't set. From level 11, a queue gets it at its creation. Unlike a
 /// limit that somebody chose, it stands in the way of no other change.
 pub const DELAY_MAX_DEFAULT: &str = "share.delivery.delay.max.default.ms";
-/// Whether no job is handed out. Kafka has no such setting.
+/// Whether no job is handed out.
 pub const PAUSED: &str = "share.delivery.pause.enable";
 /// The topic that gets copies of dead jobs; empty for none.
 pub const DEAD_LETTER: &str = "errors.deadletterqueue.topic.name";
-/// Whether the queue remembers the jobs that it has copied there. Kafka has no such setting.
+/// Whether the queue remembers the jobs that it has copied there.
 pub const REMEMBERS: &str = "errors.deadletterqueue.remember.enable";
 /// Whether Kafka copies a dead job's key and value, or only writes headers. dlog always copies
 /// them.
@@ -40,8 +42,6 @@ const RENEWS: &str = "share.renew.acknowledge.enable";
 const SESSION: &str = "share.session.timeout.ms";
 /// The pause between two heartbeats of Kafka's consumers, in milliseconds.
 pub const HEARTBEAT: &str = "share.heartbeat.interval.ms";
-const ASSIGNMENT_INTERVAL: &str = "share.assignment.interval.ms";
-const ASSIGNOR_OFFLOAD: &str = "share.assignor.offload.enable";
 
 /// Aborted records are no jobs, and those of open transactions not yet.
 pub const COMMITTED: &str = "read_committed";
@@ -50,31 +50,10 @@ pub const UNCOMMITTED: &str = "read_uncommitted";
 /// The longest wait before a job is tried again, unless its worker names another.
 pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 
-/// All settings with their defaults.
-pub const ALL: [(&str, &str); 18] = [
-    (LOCK, "30000"),
-    (DELIVERIES, "5"),
-    (MAX_LOCKED, "2000"),
-    (RETRY_DELAY, "0"),
-    (ORDERED, "false"),
-    (DELAY_MAX, "0"),
-    (DELAY_MAX_DEFAULT, "0"),
-    (PAUSED, "false"),
-    (DEAD_LETTER, ""),
-    (REMEMBERS, "true"),
-    (COPIES_RECORD, "false"),
-    (ISOLATION, UNCOMMITTED),
-    (FROM, "latest"),
-    (RENEWS, "true"),
-    (SESSION, "45000"),
-    (HEARTBEAT, "5000"),
-    (ASSIGNMENT_INTERVAL, "1000"),
-    (ASSIGNOR_OFFLOAD, "true"),
-];
-
 /// What dlog's own clients get in a new queue, unless they set something else.
-pub const SAFE: [(&str, &str); 3] =
-    [(RETRY_DELAY, "1000"), (ISOLATION, COMMITTED), (FROM, "earliest")];
+pub fn safe() -> impl Iterator<Item = (&'static str, &'static str)> {
+    TABLE.iter().filter_map(|setting| Some((setting.name, setting.safe?)))
+}
 
 /// Where a queue begins in a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +90,7 @@ pub struct Settings {
     /// See [`DEAD_LETTER`].
     pub dead_letter: Option<TopicName>,
     /// See [`REMEMBERS`].
-    pub remembers: bool,
+    pub remembers_dead: bool,
     /// See [`ISOLATION`].
     pub is_committed: bool,
     /// See [`FROM`].
@@ -126,60 +105,27 @@ pub struct Settings {
 
 /// Whether a queue has a setting of this name.
 pub fn is_known(name: &str) -> bool {
-    ALL.iter().any(|(known, _)| *known == name)
+    Setting::named(name).is_some()
 }
 
-/// Whether a valid value of one of [`SCHEDULING`] turns it off.
+/// Whether a valid value of a switch or a number turns it off.
 pub fn is_off(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("false") || value.trim().parse() == Ok(0_u32)
 }
 
-/// Why a queue's setting has no effect; `None` if it has one.
-pub fn without_effect(name: &str) -> Option<&'static str> {
-    match name {
-        COPIES_RECORD => {
-            Some("a dead letter always has the job's record, since a retry may need it")
-        }
-        ASSIGNMENT_INTERVAL | ASSIGNOR_OFFLOAD => Some("dlog assigns partitions at once"),
-        _ => None,
-    }
+/// The value of a setting of the [`TABLE`] in a queue that has these settings of its own.
+pub fn value<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
+    Setting::named(name).map_or("", |setting| setting.value_in(own))
 }
 
-struct Texts<'a>(&'a BTreeMap<String, String>);
-
-impl Texts<'_> {
-    fn text(&self, name: &str) -> &str {
-        let default =
-            || ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default);
-        self.0.get(name).map_or_else(default, |text| text.trim())
+fn check(name: &str, text: &str) -> Result<(), String> {
+    let Some(Setting { values, .. }) = Setting::named(name).filter(|_| text.len() <= 256) else {
+        return Err(format!("a queue has no setting {name:.80}, or none with so long a value"));
+    };
+    if values.allow(text.trim()) {
+        return Ok(());
     }
-
-    fn read<T>(
-        &self,
-        name: &str,
-        allowed: &str,
-        parse: impl Fn(&str) -> Option<T>,
-    ) -> Result<T, String> {
-        parse(self.text(name))
-            .ok_or_else(|| format!("{allowed} ({name} is {:.80})", self.text(name)))
-    }
-
-    fn number(&self, name: &str, range: RangeInclusive<u32>, allowed: &str) -> Result<u32, String> {
-        self.read(name, allowed, |text| text.parse().ok().filter(|number| range.contains(number)))
-    }
-
-    fn millis(
-        &self,
-        name: &str,
-        range: RangeInclusive<u32>,
-        allowed: &str,
-    ) -> Result<Duration, String> {
-        self.number(name, range, allowed).map(|millis| Duration::from_millis(millis.into()))
-    }
-
-    fn switch(&self, name: &str) -> Result<bool, String> {
-        self.read(name, "a switch is true or false", |text| text.to_lowercase().parse().ok())
-    }
+    Err(format!("{} ({name} is {:.80})", values.refusal(), text.trim()))
 }
 
 impl Settings {
@@ -188,63 +134,29 @@ impl Settings {
     /// # Errors
     /// Names the first wrong one, and what is allowed.
     pub fn parse(own: &BTreeMap<String, String>) -> Result<Settings, String> {
-        if let Some((name, _)) =
-            own.iter().find(|(name, value)| !is_known(name) || value.len() > 256)
-        {
-            return Err(format!("a queue has no setting {name:.80}, or none with so long a value"));
-        }
-        let texts = Texts(own);
-        texts.read(ASSIGNMENT_INTERVAL, "an interval is a number", |text| {
-            text.parse::<i32>().ok()
-        })?;
-        texts.switch(ASSIGNOR_OFFLOAD)?;
-        texts.switch(COPIES_RECORD)?;
-        let limit = |name| texts.millis(name, 0..=604_800_000, "the longest delay is 0 to 7d");
-        let default_limit = limit(DELAY_MAX_DEFAULT)?;
-        let has_default_limit = !own.contains_key(DELAY_MAX) && !default_limit.is_zero();
-        let is_ordered = texts.switch(ORDERED)?;
+        own.iter().try_for_each(|(name, text)| check(name, text))?;
+        let number = |name| value(own, name).parse::<u32>().expect("the table allows only numbers");
+        let millis = |name| Duration::from_millis(number(name).into());
+        let switch = |name| value(own, name).eq_ignore_ascii_case("true");
+        let has_default_limit = !own.contains_key(DELAY_MAX) && number(DELAY_MAX_DEFAULT) > 0;
+        let is_ordered = switch(ORDERED);
+        let limit = if has_default_limit && !is_ordered { DELAY_MAX_DEFAULT } else { DELAY_MAX };
         let settings = Settings {
-            lock: texts.millis(LOCK, 1_000..=43_200_000, "a lock lasts 1s to 12h")?,
-            deliveries: texts.number(DELIVERIES, 2..=1_000, "a job has 2 to 1000 deliveries")?,
-            max_locked: texts.number(
-                MAX_LOCKED,
-                1..=10_000,
-                "1 to 10000 jobs of a partition can be locked",
-            )?,
-            retry_delay: texts.millis(RETRY_DELAY, 0..=3_600_000, "the retry delay is 0 to 1h")?,
+            lock: millis(LOCK),
+            deliveries: number(DELIVERIES),
+            max_locked: number(MAX_LOCKED),
+            retry_delay: millis(RETRY_DELAY),
             is_ordered,
-            is_paused: texts.switch(PAUSED)?,
-            delay_max: if has_default_limit && !is_ordered {
-                default_limit
-            } else {
-                limit(DELAY_MAX)?
-            },
+            is_paused: switch(PAUSED),
+            delay_max: millis(limit),
             has_default_limit,
-            dead_letter: texts.read(
-                DEAD_LETTER,
-                "dead letters need the name of a topic, or none",
-                |text| {
-                    if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) }
-                },
-            )?,
-            is_committed: texts.read(
-                ISOLATION,
-                "the isolation is read_committed or read_uncommitted",
-                |text| [UNCOMMITTED, COMMITTED].contains(&text).then_some(text == COMMITTED),
-            )?,
-            from: texts.read(
-                FROM,
-                "a queue begins at earliest, latest, @MILLISECONDS or by_duration:PT1H",
-                begin,
-            )?,
-            remembers: texts.switch(REMEMBERS)?,
-            renews: texts.switch(RENEWS)?,
-            session: texts.millis(SESSION, 1_000..=1_800_000, "a session lasts 1s to 30m")?,
-            heartbeat: texts.millis(
-                HEARTBEAT,
-                100..=600_000,
-                "heartbeats are 100ms to 10m apart",
-            )?,
+            dead_letter: value(own, DEAD_LETTER).parse().ok(),
+            is_committed: value(own, ISOLATION) == COMMITTED,
+            from: begin(value(own, FROM)).expect("the table allows only starts"),
+            remembers_dead: switch(REMEMBERS),
+            renews: switch(RENEWS),
+            session: millis(SESSION),
+            heartbeat: millis(HEARTBEAT),
         };
         if settings.is_ordered && !settings.delay_max.is_zero() {
             return Err(format!(
@@ -271,6 +183,18 @@ impl Settings {
         self.retry_delay
             .saturating_mul(2_u32.saturating_pow(delivery.saturating_sub(1)))
             .min(RETRY_DELAY_MAX)
+    }
+}
+
+impl Begin {
+    /// The value of [`FROM`] for it.
+    pub fn text(self) -> String {
+        match self {
+            Begin::Earliest => "earliest".to_owned(),
+            Begin::Latest => "latest".to_owned(),
+            Begin::At(time) => format!("@{}", time.0),
+            Begin::Before(time) => format!("by_duration:PT{}S", time.as_secs_f64()),
+        }
     }
 }
 

@@ -417,7 +417,7 @@ impl Queue {
             dropped: self.dropped,
             remembered: self.letters.remembered,
             first_letters: self.first_letters(),
-            counted: if self.definition.settings.remembers { self.letters.counted } else { 0 },
+            counted: if self.definition.settings.remembers_dead { self.letters.counted } else { 0 },
             uncounted: self
                 .letters
                 .tails

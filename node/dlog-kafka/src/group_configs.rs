@@ -9,6 +9,7 @@ use super::errors::KafkaError;
 use super::{Broker, queues};
 use dlog_core::error::ErrorCode;
 use dlog_core::queue::settings::{self, Settings};
+use dlog_core::queue::settings::{Setting, Values};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_node::api::admin::group_session;
 use dlog_node::auth::{Operation, Permission};
@@ -21,7 +22,7 @@ const SESSION: &str = "consumer.session.timeout.ms";
 
 /// The names of the settings that can be changed.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    settings::ALL.iter().map(|(name, _)| *name).chain([SESSION])
+    settings::TABLE.iter().map(|setting| setting.name).chain([SESSION])
 }
 
 /// Whether an error only says that the name has no queue.
@@ -54,24 +55,25 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
         documentation: None,
     };
     let own = broker.queues.settings_of(group).await.ok()?;
-    let of_queue = settings::ALL.iter().map(|(name, default)| Config {
-        name,
-        value: own.get(*name).map_or(*default, String::as_str).to_owned(),
-        source: if own.contains_key(*name) { Source::Group } else { Source::Default },
-        kind: kind_of(default),
-        fixed: false,
-        default: None,
-        inherited: None,
-        documentation: settings::without_effect(name).map(no_effect_because),
-    });
+    let of_queue =
+        settings::TABLE.iter().map(|Setting { name, default, values, ignored, .. }| Config {
+            name,
+            value: own.get(*name).map_or(*default, String::as_str).to_owned(),
+            source: if own.contains_key(*name) { Source::Group } else { Source::Default },
+            kind: kind_of(values),
+            fixed: false,
+            default: None,
+            inherited: None,
+            documentation: ignored.map(no_effect_because),
+        });
     Some([session].into_iter().chain(of_queue).chain(fixed::all(context)).collect())
 }
 
-fn kind_of(default: &str) -> Kind {
-    match default {
-        "true" | "false" => Kind::Boolean,
-        number if number.parse::<i32>().is_ok() => Kind::Int,
-        _ => Kind::Text,
+fn kind_of(values: &Values) -> Kind {
+    match values {
+        Values::Switch => Kind::Boolean,
+        Values::Millis(..) | Values::Count(..) | Values::Interval => Kind::Int,
+        Values::Topic | Values::Isolation | Values::Begin => Kind::Text,
     }
 }
 

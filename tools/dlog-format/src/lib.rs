@@ -7,6 +7,7 @@ pub mod cli;
 pub mod deletion;
 pub mod exit;
 pub mod out;
+pub mod queue_settings;
 pub mod racks;
 pub mod records;
 pub mod retries;

@@ -4,18 +4,19 @@ use super::problem::Problem;
 use super::response::{HttpResponse, HttpResult};
 use super::routes::{Call, within};
 use super::topics::{Listing, TOTAL, parsed_within};
-use dlog_client::queue::{Queue, QueueSettings, Verdict};
-use dlog_client::{Client, ErrorCode, Isolation, Outcome};
+use dlog_client::queue::{Queue, Verdict};
+use dlog_client::v1::QueueMode;
+use dlog_client::{Client, ErrorCode, Outcome};
 use dlog_core::limits::KIB;
 use dlog_core::queue::{JOBS_MAX, KIND, WAIT_MAX};
+use dlog_format::queue_settings::NewSettingsJson;
 use dlog_format::records::range;
 use dlog_format::show::queue::{JobJson, QueueJson, ResultsJson};
 use dlog_format::units;
 use futures_util::future::join_all;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::Duration;
 use utoipa::ToSchema;
 
 /// Enough for the most receipts, also with white space.
@@ -56,48 +57,6 @@ pub struct ChangeJson {
     #[serde(default)]
     #[schema(inline)]
     settings: NewSettingsJson,
-}
-
-/// Those that are left out stay as they are
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewSettingsJson {
-    #[schema(minimum = 1000, maximum = 43200000, nullable = false)]
-    lock_ms: Option<u64>,
-    #[schema(minimum = 2, maximum = 1000, nullable = false)]
-    deliveries: Option<u32>,
-    #[schema(minimum = 1, maximum = 10000, nullable = false)]
-    max_locked: Option<u32>,
-    #[schema(maximum = 3600000, nullable = false)]
-    retry_delay_ms: Option<u64>,
-    /// Null or empty for none
-    #[serde(default, deserialize_with = "null_as_empty")]
-    dead_letter: Option<String>,
-    /// False lets the queue forget the jobs that it has copied there
-    #[schema(nullable = false)]
-    remember_dead: Option<bool>,
-    /// One job in flight for each partition, in the order of offsets
-    #[schema(nullable = false)]
-    ordered: Option<bool>,
-    /// The longest delay that a producer may set; 0 ignores delays
-    #[schema(maximum = 604800000, nullable = false)]
-    delay_max_ms: Option<u64>,
-    /// Hand out no jobs
-    #[schema(nullable = false)]
-    paused: Option<bool>,
-    #[schema(inline, nullable = false)]
-    isolation: Option<IsolationJson>,
-}
-
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-enum IsolationJson {
-    Committed,
-    Uncommitted,
-}
-
-fn null_as_empty<'de, D: Deserializer<'de>>(json: D) -> Result<Option<String>, D::Error> {
-    Option::<String>::deserialize(json).map(|text| Some(text.unwrap_or_default()))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -147,7 +106,7 @@ pub async fn describe(mut call: Call) -> HttpResult {
 
 pub async fn put(mut call: Call) -> HttpResult {
     let name = call.name_in_path_or_query("queue")?;
-    let ChangeJson { topics, from, settings: new } =
+    let ChangeJson { topics, from, settings: NewSettingsJson(mut settings) } =
         parsed_within(&mut call, BODY_BYTES_MAX).await?;
     if from.is_some() && topics.is_empty() {
         return Err(Problem::invalid(
@@ -156,25 +115,15 @@ pub async fn put(mut call: Call) -> HttpResult {
     }
     let from = range::beginning(from.as_deref().unwrap_or("earliest"), units::now_ms())
         .map_err(Problem::invalid)?;
-    let mut settings = QueueSettings::default();
-    settings.lock = new.lock_ms.map(Duration::from_millis);
-    settings.deliveries = new.deliveries;
-    settings.max_locked = new.max_locked;
-    settings.retry_delay = new.retry_delay_ms.map(Duration::from_millis);
-    settings.dead_letter = new.dead_letter;
-    settings.remembers_dead = new.remember_dead;
-    settings.ordered = new.ordered;
-    settings.paused = new.paused;
-    settings.delay_max = new.delay_max_ms.map(Duration::from_millis);
-    settings.isolation = new.isolation.map(|isolation| match isolation {
-        IsolationJson::Committed => Isolation::Committed,
-        IsolationJson::Uncommitted => Isolation::Uncommitted,
-    });
-    settings.from = (!topics.is_empty()).then(|| from.start());
-    match Vec::from_iter(topics.iter().map(String::as_str)).as_slice() {
-        [] => call.admin().alter_queue(&name, &[], &settings).await?,
-        topics => call.admin().ensure_queue(&name, topics, &settings).await?,
-    }
+    let mode = if topics.is_empty() {
+        QueueMode::Alter
+    } else {
+        settings.begin_at(from);
+        QueueMode::Unspecified
+    };
+    settings.check().map_err(Problem::invalid)?;
+    let topics = Vec::from_iter(topics.iter().map(String::as_str));
+    call.admin().change_queue(mode, &name, &topics, settings.0).await?;
     // The change is made, whatever becomes of its description.
     let described = call.admin().describe_queue(&name).await;
     let described = described.map_err(|_| Problem::timed_out(Outcome::Unknown))?;

@@ -181,7 +181,7 @@ impl<'a> Plan<'a> {
             .context("can't list the topics")?
             .topics;
         let listed = BTreeMap::from_iter(listed.iter().map(|topic| (topic.id, topic)));
-        let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max.is_some());
+        let delaying = declared.queues.iter().filter(|queue| queue.settings.delay_max().is_some());
         let delaying = Vec::from_iter(delaying.map(|queue| queue.name.as_str()));
         let known = crate::topic::risks::KnownQueues::default();
         let compared = stream::iter(&declared.topics)

@@ -11,13 +11,15 @@ mod work;
 use super::each::{self, each};
 use super::{confirm, group, queue_losses};
 use anyhow::Context;
-use dlog_client::queue::{QueueDescription, QueueSettings, Verdict};
-use dlog_client::{Admin, Error, Isolation, v1};
+use dlog_client::queue::{QueueDescription, Verdict};
+use dlog_client::{Admin, Error, v1};
 use dlog_core::TopicName;
+use dlog_core::queue::settings::{DEAD_LETTER, ORDERED};
 use dlog_core::text::{self, escape};
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::queue_settings::StoredSettings;
 use dlog_format::records::range::From;
 use dlog_format::retries::{Pauses, Retries};
 use dlog_format::show::queue::{QueueJson, describe_text};
@@ -117,43 +119,8 @@ pub struct ChangeArgs {
     /// Where to begin in these topics: earliest, latest or @TIME [default: earliest]
     #[arg(long, value_name = "START", value_parser = from, requires = "topic", allow_hyphen_values = true)]
     from: Option<From>,
-    /// How long a job stays locked without a renewal, 1s to 12h [default: 30s]
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
-    lock: Option<Duration>,
-    /// After so many deliveries without an accept a job is dead, 2 to 1000 [default: 5]
-    #[arg(long, value_name = "N")]
-    deliveries: Option<u32>,
-    /// The most locked jobs of one partition, 1 to 10000 [default: 2000]
-    #[arg(long, value_name = "N")]
-    max_locked: Option<u32>,
-    /// The wait before a job's second delivery, at most 1h; it doubles with each further one
-    /// [default: 1s]
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
-    retry_delay: Option<Duration>,
-    /// Deliver each partition's jobs one at a time, in order; a job that waits for its retry holds
-    /// back the later ones. --ordered=false turns it off [default: off]
-    #[arg(long, value_name = "true|false", value_parser = units::switch)]
-    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    ordered: Option<bool>,
-    /// The longest delay that a producer may set with the header dlog.deliver.at, at most 7d; a job
-    /// that asks for more is dead. With 0s the queue ignores the header [default: 7d, or half of
-    /// the topics' retention]
-    #[arg(long, value_name = "DURATION", value_parser = units::duration)]
-    delay_max: Option<Duration>,
-    /// Hand out no jobs; workers can still settle those that they have. --paused=false resumes
-    #[arg(long, value_name = "true|false", value_parser = units::switch)]
-    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    paused: Option<bool>,
-    /// The topic that gets copies of dead jobs, or '' for none [default: none]
-    #[arg(long, value_name = "TOPIC")]
-    dead_letter: Option<String>,
-    /// With false, the queue forgets the jobs that it has copied there: for letters that your own
-    /// program handles [default: true]
-    #[arg(long, value_name = "true|false", value_parser = units::switch)]
-    remember_dead: Option<bool>,
-    /// With uncommitted, records of open and aborted transactions are jobs too [default: committed]
-    #[arg(long, value_name = "committed|uncommitted", value_parser = isolation)]
-    isolation: Option<Isolation>,
+    #[command(flatten)]
+    settings: StoredSettings,
     #[command(flatten)]
     confirm: Confirm,
     #[command(flatten)]
@@ -185,14 +152,6 @@ pub(super) fn from(text: &str) -> Result<From, String> {
     dlog_format::records::range::beginning(text, units::now_ms())
 }
 
-pub(super) fn isolation(text: &str) -> Result<Isolation, String> {
-    match text {
-        "committed" => Ok(Isolation::Committed),
-        "uncommitted" => Ok(Isolation::Uncommitted),
-        _ => Err("write committed or uncommitted".to_owned()),
-    }
-}
-
 pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
     match command {
         QueueCommand::Create(args) => change(&args, v1::QueueMode::Create),
@@ -221,18 +180,8 @@ pub fn run(command: QueueCommand) -> anyhow::Result<Exit> {
 }
 
 impl ChangeArgs {
-    fn settings(&self) -> anyhow::Result<QueueSettings> {
-        let mut settings = QueueSettings::default();
-        settings.lock = self.lock;
-        settings.deliveries = self.deliveries;
-        settings.max_locked = self.max_locked;
-        settings.retry_delay = self.retry_delay;
-        settings.dead_letter.clone_from(&self.dead_letter);
-        settings.remembers_dead = self.remember_dead;
-        settings.isolation = self.isolation;
-        settings.ordered = self.ordered;
-        settings.delay_max = self.delay_max;
-        settings.paused = self.paused;
+    fn settings(&self) -> anyhow::Result<StoredSettings> {
+        let mut settings = self.settings.clone();
         if matches!(self.from, Some(From::At(time)) if time > units::now_ms()) {
             return Err(ExitError::usage(
                 "--from is in the future, but each new record would be a job at once; give --from \
@@ -240,11 +189,12 @@ impl ChangeArgs {
             ));
         }
         // An earlier `--from` was meant for the topics of its own command.
-        settings.from =
-            (!self.topic.is_empty()).then(|| self.from.unwrap_or(From::Earliest).start());
-        settings.check().map_err(|error| ExitError::usage(&error.detail().message))?;
+        if !self.topic.is_empty() {
+            settings.begin_at(self.from.unwrap_or(From::Earliest));
+        }
+        settings.check().map_err(ExitError::usage)?;
         dlog_core::queue::check_topics(self.topic.len()).map_err(ExitError::usage)?;
-        if settings == QueueSettings::default() {
+        if settings.0.is_empty() {
             return Err(ExitError::usage("nothing to change: give --topic or a setting"));
         }
         Ok(settings)
@@ -264,7 +214,7 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
         let started = std::collections::BTreeSet::from_iter(
             started.filter(|topic| topics.contains(&topic.as_str())),
         );
-        let needs_before = args.delay_max.is_some() || args.ordered == Some(true);
+        let needs_before = settings.delay_max().is_some() || settings.get(ORDERED) == Some("true");
         let before = if needs_before && mode == v1::QueueMode::Alter {
             Some(
                 admin
@@ -283,19 +233,14 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
             confirm::consent(args.confirm.yes, &format!("Let queue {shown} lose such jobs?"))
                 .await?;
         }
-        if mode == v1::QueueMode::Create {
-            admin
-                .create_queue(queue, &topics, &settings)
-                .await
-                .with_context(|| format!("can't create queue {shown}"))?;
-            out::note(format!("created queue {shown}"));
+        let (verb, done) = if mode == v1::QueueMode::Create {
+            ("create", "created")
         } else {
-            admin
-                .alter_queue(queue, &topics, &settings)
-                .await
-                .with_context(|| format!("can't alter queue {shown}"))?;
-            out::note(format!("altered queue {shown}"));
-        }
+            ("alter", "altered")
+        };
+        let changed = admin.change_queue(mode, queue, &topics, settings.0.clone()).await;
+        changed.with_context(|| format!("can't {verb} queue {shown}"))?;
+        out::note(format!("{done} queue {shown}"));
         for topic in started {
             let seek = text::command("dlog queue seek", &[queue], &text::flag("--topic", &topic));
             out::note(format!(
@@ -303,12 +248,12 @@ fn change(args: &ChangeArgs, mode: v1::QueueMode) -> anyhow::Result<Exit> {
                  them"
             ));
         }
-        note_retention(&admin, args.dead_letter.as_deref().unwrap_or_default()).await;
-        if args.delay_max.is_some() || !topics.is_empty() {
+        note_retention(&admin, settings.get(DEAD_LETTER).unwrap_or_default()).await;
+        if settings.delay_max().is_some() || !topics.is_empty() {
             queue_losses::warn_of_delays(&admin, queue).await;
         }
         // Until the upgrade is finished, only a topic keeps dead jobs.
-        if args.dead_letter.as_deref().map_or(mode == v1::QueueMode::Create, str::is_empty)
+        if settings.get(DEAD_LETTER).map_or(mode == v1::QueueMode::Create, str::is_empty)
             && !admin
                 .list_jobs(queue, v1::JobState::Dying)
                 .await

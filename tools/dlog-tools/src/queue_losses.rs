@@ -1,11 +1,13 @@
 //! Says which jobs of queues a command takes away, since no count of a queue shows them afterwards.
 
 use super::backup::create::sees_all;
-use dlog_client::queue::{JobCounts, QueueDescription, QueueSettings};
+use dlog_client::queue::{JobCounts, QueueDescription};
 use dlog_client::v1::{JobRange, JobState};
 use dlog_client::{Admin, Client, Error, ErrorCode};
+use dlog_core::queue::settings::ORDERED;
 use dlog_core::queue::{Settings, outlasts_retention};
 use dlog_core::text::escape;
+use dlog_format::queue_settings::StoredSettings;
 use dlog_jobs::Jobs;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -295,16 +297,16 @@ pub async fn warn_of_delays(admin: &Admin, queue: &str) {
 }
 
 /// The warning if a queue's new settings may cut short the delays of jobs that it has already.
-pub fn warning_of_lower_limit(queue: &QueueDescription, new: &QueueSettings) -> Option<String> {
-    let becomes_ordered = new.ordered == Some(true) && queue.has_default_limit;
-    let delay_max = new.delay_max.or(becomes_ordered.then_some(Duration::ZERO))?;
+pub fn warning_of_lower_limit(queue: &QueueDescription, new: &StoredSettings) -> Option<String> {
+    let becomes_ordered = new.get(ORDERED) == Some("true") && queue.has_default_limit;
+    let delay_max = new.delay_max().or(becomes_ordered.then_some(Duration::ZERO))?;
     // A description doesn't read the headers of a long backlog.
     let may_have_delayed =
         queue.jobs.delayed > 0 || queue.jobs.ready.is_none_or(|it| it > BACKLOG_READ);
     if delay_max >= queue.delay_max || !may_have_delayed {
         return None;
     }
-    let fate = if new.delay_max == Some(Duration::ZERO) {
+    let fate = if new.delay_max() == Some(Duration::ZERO) {
         "may come before their time"
     } else {
         "may die if they ask for more"

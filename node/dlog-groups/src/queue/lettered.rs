@@ -23,7 +23,7 @@ impl Queue {
         Buried { letters, jobs, .. }: &Buried,
     ) {
         let Some(letters) = *letters else { return };
-        if !(self.definition.settings.remembers && self.keeps_dead()) {
+        if !(self.definition.settings.remembers_dead && self.keeps_dead()) {
             return self.letters.pass(turn.changes, letters);
         }
         let mut first = letters.first;
@@ -214,7 +214,7 @@ impl Queue {
                 Some(jobs) => {
                     self.drop_jobs(turn, jobs, "their topic and their letters were deleted")
                 }
-                None if is_counted && self.definition.settings.remembers => {
+                None if is_counted && self.definition.settings.remembers_dead => {
                     self.drop_jobs(
                         turn,
                         letters,

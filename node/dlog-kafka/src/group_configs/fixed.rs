@@ -1,8 +1,7 @@
 //! Kafka's group settings that have the same value in all groups of dlog. Tools read all settings
 //! and write them back, so each can be set to that value. Any other is refused with the reason.
 
-use super::kind_of;
-use crate::configs::{Config, Source, invalid};
+use crate::configs::{Config, Kind, Source, invalid};
 use crate::errors::KafkaError;
 use dlog_node::api::NodeContext;
 
@@ -25,6 +24,14 @@ const OF_KAFKA: [(&str, &str, &str); 13] = [
     ("streams.session.timeout.ms", "45000", NO_STREAMS),
     ("streams.task.offset.interval.ms", "60000", NO_STREAMS),
 ];
+
+fn kind_of(default: &str) -> Kind {
+    match default {
+        "true" | "false" => Kind::Boolean,
+        number if number.parse::<i32>().is_ok() => Kind::Int,
+        _ => Kind::Text,
+    }
+}
 
 /// The documentation of each says why it can't be changed.
 pub fn all(context: &NodeContext) -> Vec<Config> {

@@ -73,19 +73,6 @@ impl RegistryConfig {
 }
 
 impl RegistryArgs {
-    /// Takes the missing settings from a config file in this folder.
-    pub fn or(self, file: RegistryArgs, folder: &Path) -> RegistryArgs {
-        let path = |own: Option<PathBuf>, other: Option<PathBuf>| {
-            own.or(other.map(|path| folder.join(path)))
-        };
-        RegistryArgs {
-            schema_registry: self.schema_registry.or(file.schema_registry),
-            schema_registry_login: path(self.schema_registry_login, file.schema_registry_login),
-            schema_registry_ca: path(self.schema_registry_ca, file.schema_registry_ca),
-            proto_path: path(self.proto_path, file.proto_path),
-        }
-    }
-
     /// Checks the flags and reads their files. `timeout` is that of a request to a URL.
     ///
     /// # Errors

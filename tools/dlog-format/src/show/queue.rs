@@ -1,5 +1,6 @@
 //! Shows queues and their jobs as text and as JSON.
 
+use crate::queue_settings::SettingsJson;
 use crate::records::envelope::Field;
 use crate::records::format::{RecordJson, RecordView};
 use crate::show::table;
@@ -23,7 +24,7 @@ pub struct QueueJson<'a> {
     /// Its dead-letter topic, and the former ones that may have its letters
     #[schema(required = false)]
     letter_topics: &'a [String],
-    settings: SettingsJson<'a>,
+    settings: SettingsJson,
     #[serde(flatten)]
     jobs: CountsJson,
     /// The dead jobs that were neither retried nor discarded
@@ -39,33 +40,6 @@ pub struct QueueJson<'a> {
     full: bool,
     #[schema(inline)]
     partitions: Vec<PartitionJson<'a>>,
-}
-
-#[derive(Serialize, ToSchema)]
-#[schema(as = QueueSettings)]
-struct SettingsJson<'a> {
-    lock_ms: u64,
-    deliveries: u32,
-    max_locked: u32,
-    retry_delay_ms: u64,
-    #[schema(required)]
-    dead_letter: Option<&'a str>,
-    isolation: &'static str,
-    /// Whether it remembers the dead jobs that have letters
-    #[schema(required = false)]
-    remember_dead: bool,
-    /// Whether each partition has one job in flight, in the order of offsets
-    #[schema(required = false)]
-    ordered: bool,
-    /// The longest delay that a producer may set; 0 if the queue is ordered, or ignores delays
-    #[schema(required = false)]
-    delay_max_ms: u64,
-    /// Whether nobody has set that limit; a delayed job of an ordered queue is then dead
-    #[schema(required = false)]
-    delay_max_is_default: bool,
-    /// Whether no job is handed out
-    #[schema(required = false)]
-    paused: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -270,25 +244,12 @@ impl<'a> QueueJson<'a> {
                 reason: job.reason.as_deref(),
             }),
         };
-        let settings = SettingsJson {
-            lock_ms: queue.lock.as_millis() as u64,
-            deliveries: queue.deliveries,
-            max_locked: queue.max_locked,
-            retry_delay_ms: queue.retry_delay.as_millis() as u64,
-            dead_letter: queue.dead_letter.as_deref(),
-            isolation: isolation(queue),
-            remember_dead: queue.remembers_dead,
-            ordered: queue.is_ordered,
-            delay_max_ms: queue.delay_max.as_millis() as u64,
-            delay_max_is_default: queue.has_default_limit,
-            paused: queue.is_paused,
-        };
         QueueJson {
             queue: &queue.queue,
             topics: &queue.topics,
             letter_topics: &queue.letter_topics,
             hidden_topics: queue.hidden_topics,
-            settings,
+            settings: SettingsJson::new(queue),
             jobs: CountsJson::new(queue.jobs),
             dead_waiting: queue.dead_waiting,
             dead_incomplete: queue.is_dead_incomplete,

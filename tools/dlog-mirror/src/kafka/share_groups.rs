@@ -73,7 +73,7 @@ async fn settings(link: &Link, name: &str) -> Result<BTreeMap<String, String>, E
         .ok_or_else(|| Error::Transient("the source's answer lacks the group".into()))?;
     check("DescribeConfigs of a share group", result.error_code)?;
     let copied = result.configs.iter().filter_map(|it| {
-        let (name, default) = settings::ALL.iter().find(|(name, _)| *name == it.name.as_str())?;
+        let settings::Setting { name, default, .. } = settings::Setting::named(&it.name)?;
         let value = kafka_value(name, it.value.as_ref()?);
         (it.config_source == SET_FOR_GROUP || value != *default)
             .then(|| ((*name).to_owned(), value))

@@ -103,9 +103,8 @@ fn of_queue(found: &inventory::Queue, declared: &queues::Queue) -> Vec<String> {
             lacking.push(format!("topic {topic}"));
         }
     }
-    let named = queues::texts(&declared.settings);
-    for (key, value) in &found.keys {
-        if !named.iter().any(|(named, _, value)| named == key && value.is_some()) {
+    for (key, setting, value) in &found.keys {
+        if declared.settings.get(setting.name).is_none() {
             lacking.push(format!("{key} = {value}"));
         }
     }

@@ -4,6 +4,7 @@ use super::inventory::{Inventory, Queue, Topic};
 use super::topics::Config;
 use super::users::PATTERN_KEYS;
 use crate::user::show;
+use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, REMEMBERS, Values};
 use dlog_core::text::escape;
 use std::collections::BTreeMap;
 use toml_writer::{ToTomlKey, ToTomlValue, TomlKeyBuilder, TomlStringBuilder};
@@ -73,19 +74,19 @@ impl Export {
         self.line("topics", list(&topics));
         let dead_letter = queue.description.dead_letter.as_deref();
         let lost_dead_letter = dead_letter.filter(|topic| !is_declared(topic));
-        for (key, value) in &queue.keys {
-            match *key {
-                "dead_letter" | "remember_dead" if lost_dead_letter.is_some() => {}
+        for (key, setting, value) in &queue.keys {
+            if lost_dead_letter.is_some() && [DEAD_LETTER, REMEMBERS].contains(&setting.name) {
+                continue;
+            }
+            match setting.values {
                 // The topic's name has its quotes already.
-                "dead_letter" | "remember_dead" | "ordered" | "deliveries" | "max_locked" => {
-                    self.line(key, value)
-                }
+                Values::Topic | Values::Switch | Values::Count(..) => self.line(key, value),
                 _ => self.line(key, quoted(value)),
             }
         }
         // A new queue would hold jobs back, where this one from before version 0.10 doesn't.
         let description = &queue.description;
-        let has_limit = queue.keys.iter().any(|(key, _)| *key == "delay_max");
+        let has_limit = queue.keys.iter().any(|(_, setting, _)| setting.name == DELAY_MAX);
         if !has_limit && !description.has_default_limit && description.delay_max.is_zero() {
             self.line("delay_max", quoted("0s"));
         }

@@ -2,13 +2,15 @@
 //! differs from a new one.
 
 use super::COMPARED_AT_ONCE;
+use super::queues;
 use super::topics::{Config, cluster_defaults, takes_defaults};
 use crate::backup::create::sees_all;
 use crate::user::show;
 use anyhow::Context;
-use dlog_client::queue::{QueueDescription, QueueSettings};
+use dlog_client::queue::QueueDescription;
 use dlog_client::v1::TopicSummary;
 use dlog_client::{Admin, Client, ErrorCode};
+use dlog_core::queue::settings::Setting;
 use dlog_core::queue::{KIND, settings};
 use dlog_core::{TopicName, copy, inherited};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -41,7 +43,7 @@ pub struct Topic {
 pub struct Queue {
     pub description: QueueDescription,
     /// The keys of the file whose values a new queue doesn't have.
-    pub keys: Vec<(&'static str, String)>,
+    pub keys: Vec<(&'static str, &'static Setting, String)>,
     /// Where it begins in a topic that it gains.
     pub from: Option<String>,
     /// The settings that have no key, and that a new queue doesn't have.
@@ -124,8 +126,8 @@ impl Queue {
         let mut others = admin.queue_definition(&name).await.with_context(cannot)?.settings;
 
         let mut new = Config::new();
-        for (name, value) in settings::ALL.into_iter().chain(settings::SAFE) {
-            new.insert(name.to_owned(), value.to_owned());
+        for setting in &settings::TABLE {
+            new.insert(setting.name.to_owned(), setting.first_value().to_owned());
         }
         // A new queue gets a limit of its own, so even 0 differs if somebody has set it.
         if others.contains_key(settings::DELAY_MAX) {
@@ -134,19 +136,17 @@ impl Queue {
         others.remove(settings::DELAY_MAX_DEFAULT);
         // A pause is a state, which no file declares.
         others.remove(settings::PAUSED);
-        let present: QueueSettings = super::queues::settings_of(&description);
-        let stored = present.texts()?;
+        let present = queues::declared_by(&description);
         let mut keys = Vec::new();
-        for (key, setting, value) in super::queues::texts(&present) {
-            others.remove(setting);
-            if stored.get(setting) != new.get(setting) {
-                keys.extend(value.map(|value| (key, value)));
-            }
+        for (key, setting) in queues::declarable() {
+            others.remove(setting.name);
+            let value = present.0.get(setting.name).filter(|it| Some(*it) != new.get(setting.name));
+            keys.extend(value.map(|value| (key, setting, queues::shown(setting, value))));
         }
         let from = others.remove(settings::FROM).unwrap_or_else(|| "latest".to_owned());
         let from = (from != new[settings::FROM]).then_some(from);
         others.retain(|name, value| {
-            settings::without_effect(name).is_none()
+            Setting::named(name).is_none_or(|setting| setting.ignored.is_none())
                 && new.get(name).is_none_or(|new| !new.eq_ignore_ascii_case(value))
         });
         Ok(Queue { description, keys, from, others })

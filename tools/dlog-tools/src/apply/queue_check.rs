@@ -49,14 +49,15 @@ pub async fn check(
     changing: Changing<'_>,
 ) -> anyhow::Result<()> {
     let admin = &client.admin();
-    let mut own = Config::from(settings::SAFE.map(|(name, value)| (name.into(), value.into())));
+    let mut own =
+        Config::from_iter(settings::safe().map(|(name, value)| (name.into(), value.into())));
     let mut present = BTreeSet::new();
     if exists {
         let definition = admin.queue_definition(&queue.name).await?;
         own = definition.settings;
         present.extend(definition.topics);
     }
-    let declared = queue.settings.texts()?;
+    let declared = queue.settings.0.clone();
     own.extend(declared.clone());
     let after = Settings::parse(&own).map_err(|why| anyhow!(why))?;
     let named = BTreeSet::from_iter(queue.topics.iter().map(TopicName::to_string));

@@ -5,36 +5,33 @@ use super::file::Entry;
 use super::queue_check::{self, Changing};
 use crate::{confirm, queue, queue_losses};
 use anyhow::Context;
-use dlog_client::queue::{QueueDescription, QueueSettings};
-use dlog_client::{Client, Error, ErrorCode, Isolation};
+use dlog_client::queue::QueueDescription;
+use dlog_client::v1::QueueMode;
+use dlog_client::{Client, Error, ErrorCode};
 use dlog_core::TopicName;
-use dlog_core::queue::settings as names;
+use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, FROM, PAUSED, Setting, Values};
 use dlog_core::text::{self, escape};
+use dlog_format::out;
+use dlog_format::queue_settings::{self, StoredSettings};
 use dlog_format::records::range::From;
-use dlog_format::{out, units};
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::LazyLock;
 
-const KEYS: &[&str] = &[
-    "topics",
-    "from",
-    "lock",
-    "deliveries",
-    "max_locked",
-    "retry_delay",
-    "dead_letter",
-    "remember_dead",
-    "isolation",
-    "ordered",
-    "delay_max",
-];
+static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    ["topics", "from"].into_iter().chain(declarable().map(|(key, _)| key)).collect()
+});
+
+/// The settings that a file can have, with their keys. A pause is a state, which no file declares.
+pub fn declarable() -> impl Iterator<Item = (&'static str, &'static Setting)> {
+    queue_settings::keyed().filter(|(_, setting)| setting.name != PAUSED)
+}
 
 #[derive(Debug)]
 pub struct Queue {
     pub name: String,
     pub topics: BTreeSet<TopicName>,
     /// Its `from` counts only for topics that the queue gains.
-    pub settings: QueueSettings,
+    pub settings: StoredSettings,
     from: String,
     place: String,
 }
@@ -47,21 +44,15 @@ pub struct Change<'a> {
 
 impl Queue {
     pub fn parse(entry: &Entry<'_>) -> anyhow::Result<Queue> {
-        let fields = entry.fields(KEYS)?;
-        let count =
-            |text: &str| text.parse().map_err(|_| format!("{text:?} is not a whole number"));
-        let mut settings = QueueSettings::default();
-        settings.lock = fields.value("lock", units::duration)?;
-        settings.deliveries = fields.value("deliveries", count)?;
-        settings.max_locked = fields.value("max_locked", count)?;
-        settings.retry_delay = fields.value("retry_delay", units::duration)?;
-        settings.dead_letter = fields.text("dead_letter")?.map(|topic| topic.trim().to_owned());
-        settings.remembers_dead = fields.value("remember_dead", units::switch)?;
-        settings.isolation = fields.value("isolation", queue::isolation)?;
-        settings.ordered = fields.value("ordered", units::switch)?;
-        settings.delay_max = fields.value("delay_max", units::duration)?;
-        settings.from = Some(fields.value("from", queue::from)?.unwrap_or(From::Earliest).start());
-        settings.check().map_err(|error| entry.error(&error.detail().message))?;
+        let fields = entry.fields(&KEYS)?;
+        let mut settings = StoredSettings::default();
+        for (key, setting) in declarable() {
+            if let Some(text) = fields.value(key, |text| queue_settings::parse(setting, text))? {
+                settings.set(setting.name, text);
+            }
+        }
+        settings.begin_at(fields.value("from", queue::from)?.unwrap_or(From::Earliest));
+        settings.check().map_err(|why| entry.error(why))?;
         let topics = BTreeSet::from_iter(fields.list("topics", str::parse::<TopicName>)?);
         if topics.is_empty() {
             return Err(entry
@@ -107,11 +98,12 @@ impl Queue {
 
         let mut details = Vec::from_iter(found.is_none().then(|| "create".to_owned()));
         details.extend(added.iter().map(|topic| format!("add topic {topic}, from {}", self.from)));
-        let before = found.as_ref().map(|found| texts(&settings_of(found)));
-        for (index, (key, _, value)) in texts(&self.settings).into_iter().enumerate() {
-            let before = before.as_ref().and_then(|all| all[index].2.as_deref());
-            if let Some(value) = value.filter(|value| Some(value.as_str()) != before) {
-                details.push(setting(key, &value, before));
+        let before = found.as_ref().map(declared_by).unwrap_or_default();
+        for (key, one) in declarable() {
+            let before = before.get(one.name);
+            if let Some(value) = self.settings.get(one.name).filter(|it| Some(*it) != before) {
+                let before = before.map(|before| shown(one, before));
+                details.push(setting(key, &shown(one, value), before.as_deref()));
             }
         }
         let exists = found.is_some();
@@ -130,45 +122,21 @@ impl Queue {
     }
 }
 
-pub fn settings_of(queue: &QueueDescription) -> QueueSettings {
-    let mut settings = QueueSettings::default();
-    settings.lock = Some(queue.lock);
-    settings.deliveries = Some(queue.deliveries);
-    settings.max_locked = Some(queue.max_locked);
-    settings.retry_delay = Some(queue.retry_delay);
-    settings.dead_letter = Some(queue.dead_letter.clone().unwrap_or_default());
-    settings.remembers_dead = Some(queue.remembers_dead);
-    settings.isolation = Some(queue.isolation);
-    settings.ordered = Some(queue.is_ordered);
-    settings.delay_max = (!queue.has_default_limit).then_some(queue.delay_max);
+/// The settings that a file would declare for this queue.
+pub fn declared_by(queue: &QueueDescription) -> StoredSettings {
+    let mut settings = StoredSettings::in_effect(queue);
+    if queue.has_default_limit {
+        settings.0.remove(DELAY_MAX);
+    }
     settings
 }
 
-/// Each setting's key in the file, its name in the cluster, and its value, as exactly as the
-/// cluster stores it.
-pub fn texts(settings: &QueueSettings) -> [(&'static str, &'static str, Option<String>); 9] {
-    let duration = |time: Duration| match time.subsec_millis() {
-        0 => format!("{}s", time.as_secs()),
-        _ => format!("{}ms", time.as_millis()),
-    };
-    let isolation = |isolation| {
-        if isolation == Isolation::Committed { "committed" } else { "uncommitted" }.to_owned()
-    };
-    [
-        ("lock", names::LOCK, settings.lock.map(duration)),
-        ("deliveries", names::DELIVERIES, settings.deliveries.map(|count| count.to_string())),
-        ("max_locked", names::MAX_LOCKED, settings.max_locked.map(|count| count.to_string())),
-        ("retry_delay", names::RETRY_DELAY, settings.retry_delay.map(duration)),
-        (
-            "dead_letter",
-            names::DEAD_LETTER,
-            settings.dead_letter.as_ref().map(|topic| format!("{topic:?}")),
-        ),
-        ("remember_dead", names::REMEMBERS, settings.remembers_dead.map(|is_on| is_on.to_string())),
-        ("isolation", names::ISOLATION, settings.isolation.map(isolation)),
-        ("ordered", names::ORDERED, settings.ordered.map(|is_on| is_on.to_string())),
-        ("delay_max", names::DELAY_MAX, settings.delay_max.map(duration)),
-    ]
+/// A value as a line of the plan has it. A topic has quotes, since its name may be empty.
+pub fn shown(setting: &Setting, stored: &str) -> String {
+    match setting.values {
+        Values::Topic => format!("{stored:?}"),
+        _ => queue_settings::show(setting, stored),
+    }
 }
 
 impl Change<'_> {
@@ -177,14 +145,11 @@ impl Change<'_> {
         let name = &self.queue.name;
         let mut settings = self.queue.settings.clone();
         if self.added.is_empty() {
-            settings.from = None;
+            settings.0.remove(FROM);
         }
-        if self.exists {
-            admin.alter_queue(name, &self.added, &settings).await?;
-        } else {
-            admin.create_queue(name, &self.added, &settings).await?;
-        }
-        queue::note_retention(&admin, settings.dead_letter.as_deref().unwrap_or_default()).await;
+        let mode = if self.exists { QueueMode::Alter } else { QueueMode::Create };
+        admin.change_queue(mode, name, &self.added, settings.0.clone()).await?;
+        queue::note_retention(&admin, settings.get(DEAD_LETTER).unwrap_or_default()).await;
         queue_losses::warn_of_delays(&admin, name).await;
         Ok(())
     }

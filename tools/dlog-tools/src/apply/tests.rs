@@ -38,12 +38,11 @@ fn values_are_read_as_those_of_flags() {
                 ordered = false\ndelay-max = '90s'\n[users.'a.b']\nrole = 'viewer'\nread = ['a*', \
                 'a*']\ngroup-admin = 'g'\nproduce = '1MiB/s'\npassword_file = 'secret'";
     let Declared { queues, users, .. } = parse(text).expect("valid");
-    let (settings, time) = (&queues[0].settings, Some(Duration::from_secs(90)));
-    assert_eq!(
-        (settings.lock, settings.retry_delay, settings.remembers_dead),
-        (time, time, Some(false))
-    );
-    assert_eq!((settings.delay_max, settings.ordered), (time, Some(false)));
+    let settings = dlog_core::queue::Settings::parse(&queues[0].settings.0).expect("valid");
+    let time = Duration::from_secs(90);
+    assert_eq!((settings.lock, settings.retry_delay, settings.remembers_dead), (time, time, false));
+    let ordered = queues[0].settings.get(dlog_core::queue::settings::ORDERED);
+    assert_eq!((settings.delay_max, ordered), (time, Some("false")));
     let grants =
         Vec::from_iter(users[0].grants.iter().map(|grant| format!("{} {grant}", grant.user)));
     assert_eq!(grants, ["a.b admin group g", "a.b read topic a*", "a.b role viewer"]);

@@ -12,6 +12,7 @@ use super::{GroupApi, forwarded, refusal, unexpected};
 use crate::auth::{Caller, Operation, Permission};
 use crate::cluster::queues::definition;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
+use dlog_core::queue::settings::value;
 use dlog_core::queue::settings::{self, DEAD_LETTER, FROM};
 use dlog_core::text::quote;
 use dlog_groups::{Answer, Request, queue};
@@ -204,7 +205,7 @@ fn applied(request: &ConfigureQueueRequest, known: &Texts) -> (Texts, Texts) {
     wanted.extend(request.settings.clone());
     // Beside topics, this setting only says where to begin in them.
     let counts = |name: &&str| *name != FROM || request.topics.is_empty();
-    let names = settings::ALL.iter().map(|(name, _)| *name).filter(counts);
+    let names = settings::TABLE.iter().map(|setting| setting.name).filter(counts);
     let changed = names.filter(|name| value(&wanted, name) != value(known, name));
     let changed = changed.map(|name| (name.to_owned(), value(&wanted, name).to_owned())).collect();
     (wanted, changed)
@@ -225,8 +226,7 @@ fn allow_topics(
     }
     // A share group has the topics to which its consumers subscribe. Only dlog's own clients set
     // all of these.
-    let has_own_defaults =
-        settings::SAFE.iter().all(|(name, _)| known.settings.contains_key(*name));
+    let has_own_defaults = settings::safe().all(|(name, _)| known.settings.contains_key(name));
     if has_own_defaults && !known.topics.is_empty() {
         caller.may(Permission::group(Operation::AlterConfigs, &known.queue))?;
     }
@@ -241,14 +241,6 @@ fn may_write(caller: &Caller, dead_letter: &str) -> Result<(), ErrorDetail> {
     } else {
         caller.may(Permission::topic(Operation::Write, dead_letter))
     }
-}
-
-/// The value in effect of a setting.
-fn value<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
-    let default = || {
-        settings::ALL.iter().find(|(known, _)| *known == name).map_or("", |(_, default)| *default)
-    };
-    own.get(name).map_or_else(default, |value| value.trim())
 }
 
 fn shown(settings: &BTreeMap<String, String>) -> String {

@@ -184,8 +184,7 @@ impl QueueApi {
             ..settings_change(&catalogue, request)?
         };
         if !exists && !request.kafka_defaults {
-            for (name, value) in
-                settings::SAFE.into_iter().filter(|(name, _)| !known.own.contains_key(*name))
+            for (name, value) in settings::safe().filter(|(name, _)| !known.own.contains_key(*name))
             {
                 change.settings.entry(name.to_owned()).or_insert_with(|| Some(value.to_owned()));
             }

@@ -143,7 +143,7 @@ impl QueueApi {
         let names = if from.is_none() { letter_topics(&catalogue, &status) } else { Vec::new() };
         let topics = Vec::from_iter(names.iter().filter_map(|name| catalogue.topic_by_name(name)));
         self.settle_old_progress(&queue, &names).await?;
-        let counts = status.definition.settings.remembers
+        let counts = status.definition.settings.remembers_dead
             && topics.iter().all(|it| it.settings.mirrors().is_none());
         let tails_are_empty =
             !names.is_empty() && self.measure_here(&queue).await?.uncounted.is_empty() && counts;

@@ -26,7 +26,7 @@ fn place_of(catalogue: &Catalogue, ((topic, index), offset): (Partition, u64)) -
 
 /// The first offset to read in each partition that may have uncounted letters.
 fn first_uncounted(catalogue: &Catalogue, status: &Status) -> Vec<(Partition, Place)> {
-    if !status.definition.settings.remembers {
+    if !status.definition.settings.remembers_dead {
         return Vec::new();
     }
     // Until a mirror is promoted, the queue at its source answers for the letters.

@@ -127,8 +127,7 @@ impl<'a> QueuePlan<'a> {
             topic.clone_from(&plan.name);
         }
         let Some(existing) = &self.existing else { return Some(settings) };
-        let is_declared =
-            settings::SAFE.iter().all(|(name, _)| existing.settings.contains_key(*name));
+        let is_declared = settings::safe().all(|(name, _)| existing.settings.contains_key(name));
         let is_own = |topic: &String| {
             self.saved.topics.contains(topic) || self.topics().any(|plan| plan.name == *topic)
         };
