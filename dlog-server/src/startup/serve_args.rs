@@ -19,6 +19,7 @@ mod without_tls;
 use crate::startup::dev_directory;
 use crate::startup::server::Settings;
 use anyhow::Context;
+use clap::ValueHint;
 use dlog_core::TopicName;
 use dlog_format::schemas::settings::RegistryArgs;
 use dlog_format::units;
@@ -55,11 +56,11 @@ pub struct ServeArgs {
     #[arg(long, env = "DLOG_NAME")]
     pub name: Option<String>,
     /// Data directory; created if it doesn't exist
-    #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR")]
+    #[arg(long, env = "DLOG_DATA_DIR", value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: Option<PathBuf>,
     /// Directory for the journals, on a disk of its own with 1 GiB for each shard. A start moves
     /// them there, or back without this setting [default: the data directory]
-    #[arg(long, env = "DLOG_JOURNAL_DIR", value_name = "DIR")]
+    #[arg(long, env = "DLOG_JOURNAL_DIR", value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub journal_dir: Option<PathBuf>,
     /// Address to listen on for clients; can be repeated for several networks [default:
     /// 127.0.0.1:7411]

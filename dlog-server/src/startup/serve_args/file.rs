@@ -4,11 +4,13 @@
 
 use super::ServeArgs;
 use anyhow::{Context, anyhow, bail};
-use clap::{Args, Command, FromArgMatches};
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, ValueHint};
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::spelling;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::error::Error;
+use std::ffi::OsString;
 use std::path::Path;
 
 /// The source of each setting, by key: its flag, its environment variable, or its key and file.
@@ -47,65 +49,23 @@ impl ServeArgs {
     ///
     /// # Errors
     /// If the file can't be read, or has an unknown key or an invalid value.
-    pub fn with_file(self) -> anyhow::Result<(ServeArgs, Sources)> {
+    pub fn with_file(mut self) -> anyhow::Result<(ServeArgs, Sources)> {
         let mut places = self.places.clone();
-        let Some(path) = &self.config else { return Ok((self, places)) };
+        let Some(path) = self.config.take() else { return Ok((self, places)) };
         let shown = path.display();
-        let text = dlog_protocol::files::read(path)
+        let is_invalid = || format!("the config file {shown} is invalid");
+        let text = dlog_protocol::files::read(&path)
             .with_context(|| format!("can't read the config file {shown}"))?;
-        let values = values(text).with_context(|| format!("the config file {shown} is invalid"))?;
-        for key in values.keys() {
-            places.0.entry(key.clone()).or_insert_with(|| format!("{key} in {shown}"));
-        }
-        let file = parse(&values).with_context(|| format!("the config file {shown} is invalid"))?;
         let folder = path.parent().unwrap_or(Path::new("."));
-        let merged = ServeArgs {
-            dev: self.dev.or(file.dev),
-            dev_users: self.dev_users.or(file.dev_users),
-            dev_listen: self.dev_listen.or(file.dev_listen),
-            create_topics: self.create_topics.or(file.create_topics),
-            topic_defaults: self.topic_defaults.or(file.topic_defaults),
-            name: self.name.or(file.name),
-            data_dir: self.data_dir.or(file.data_dir),
-            journal_dir: self.journal_dir.or(file.journal_dir),
-            listen: self.listen.or(file.listen),
-            advertise: self.advertise.or(file.advertise),
-            peer_listen: self.peer_listen.or(file.peer_listen),
-            peer_advertise: self.peer_advertise.or(file.peer_advertise),
-            ops_listen: self.ops_listen.or(file.ops_listen),
-            initial_cluster: self.initial_cluster.or(file.initial_cluster),
-            join: self.join.or(file.join),
-            rack: self.rack.or(file.rack),
-            cluster_name: self.cluster_name.or(file.cluster_name),
-            shards: self.shards.or(file.shards),
-            config: None,
-            // Relative to the config file, so that the directory can be copied to another machine.
-            certs: self.certs.or(file.certs.map(|dir| folder.join(dir))),
-            insecure: self.insecure.or(file.insecure),
-            plain_without_tls: self.plain_without_tls.or(file.plain_without_tls),
-            anonymous_listener: self.anonymous_listener.or(file.anonymous_listener),
-            http: self.http.or(file.http),
-            http_origins: self.http_origins.or(file.http_origins),
-            single: self.single.or(file.single),
-            auto_create_topics: self.auto_create_topics.or(file.auto_create_topics),
-            disk_reserve: self.disk_reserve.or(file.disk_reserve),
-            disk_stuck_after: self.disk_stuck_after.or(file.disk_stuck_after),
-            disk_exit_after: self.disk_exit_after.or(file.disk_exit_after),
-            disk_direct_trial: self.disk_direct_trial.or(file.disk_direct_trial),
-            memory: self.memory.or(file.memory),
-            expiry_check_interval: self.expiry_check_interval.or(file.expiry_check_interval),
-            transaction_timeout_max: self.transaction_timeout_max.or(file.transaction_timeout_max),
-            kafka_heartbeat_interval: self
-                .kafka_heartbeat_interval
-                .or(file.kafka_heartbeat_interval),
-            kafka_session_timeout: self.kafka_session_timeout.or(file.kafka_session_timeout),
-            certificate_rules: self.certificate_rules.or(file.certificate_rules),
-            tier: self.tier.or(file.tier),
-            oidc: self.oidc.or(file.oidc, folder),
-            registry: self.registry.or(file.registry, folder),
-            places: Sources::default(),
-        };
-        Ok((merged, places))
+        for (key, value) in values(text).with_context(is_invalid)? {
+            // A value that is overridden must be valid too.
+            let parsed = parse(&key, &value, folder).with_context(is_invalid)?;
+            if let Entry::Vacant(place) = places.0.entry(key.clone()) {
+                place.insert(format!("{key} in {shown}"));
+                self.update_from_arg_matches(&parsed).with_context(is_invalid)?;
+            }
+        }
+        Ok((self, places))
     }
 }
 
@@ -167,19 +127,26 @@ fn plain(value: toml::Value) -> Option<String> {
     })
 }
 
-fn parse(values: &BTreeMap<String, String>) -> anyhow::Result<ServeArgs> {
-    let mut file = ServeArgs::default();
-    for (key, value) in values {
-        let flag = format!("--{}={value}", key.replace('_', "-"));
-        let parsed = settings()
-            .try_get_matches_from([flag])
-            .and_then(|matches| file.update_from_arg_matches(&matches));
-        parsed.map_err(|error| match error.source() {
-            Some(allowed) => anyhow!("{key} is {value:?}; {allowed}"),
-            None => anyhow!("{key} is {value:?}: {error}"),
-        })?;
+/// Parses a value of the file in `folder` as that of its flag.
+fn parse(key: &str, value: &str, folder: &Path) -> anyhow::Result<ArgMatches> {
+    let settings = settings();
+    let is_read = |arg: &Arg| arg.get_id() == key && names_a_path_to_read(arg);
+    let mut flag = OsString::from(format!("--{}=", key.replace('_', "-")));
+    if settings.get_arguments().any(is_read) && !value.contains("://") {
+        flag.push(folder.join(value));
+    } else {
+        flag.push(value);
     }
-    Ok(file)
+    settings.try_get_matches_from([flag]).map_err(|error| match error.source() {
+        Some(allowed) => anyhow!("{key} is {value:?}; {allowed}"),
+        None => anyhow!("{key} is {value:?}: {error}"),
+    })
+}
+
+/// Such a path is relative to the config file, so that both can be copied to another machine.
+/// clap gives every path the hint `AnyPath`, and the directories that the node writes have another.
+fn names_a_path_to_read(arg: &Arg) -> bool {
+    matches!(arg.get_value_hint(), ValueHint::FilePath | ValueHint::AnyPath)
 }
 
 #[cfg(test)]
@@ -220,6 +187,35 @@ mod tests {
             text.starts_with("bad: --rack and name in /") && text.ends_with("dlog.toml"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn only_paths_that_the_node_reads_are_relative_to_the_file() {
+        let text = "data_dir = 'd'\njournal_dir = 'j'\ncerts = 'c'\nproto_path = 'p'\n\
+                    oidc_ca = 'ca'\noidc_jwks = 'https://id/keys'";
+        let (args, _) = read(text).expect("good");
+        assert_eq!((args.data_dir, args.journal_dir), (Some("d".into()), Some("j".into())));
+        assert!(args.certs.is_some_and(|dir| dir.is_absolute() && dir.ends_with("c")));
+        let others = format!("{:?} {:?}", args.oidc, args.registry);
+        for part in ["/p\"", "/ca\"", "\"https://id/keys\""] {
+            assert!(others.contains(part), "{others}");
+        }
+    }
+
+    #[test]
+    fn the_reference_has_each_setting_with_the_default_of_its_help() {
+        let page = std::fs::read_to_string("../docs/reference.md").expect("the page is there");
+        for arg in settings().get_arguments() {
+            let flag = format!("`--{}`", arg.get_long().expect("it has a flag"));
+            let row = page.lines().find(|line| line.starts_with(&format!("| {flag} |")));
+            assert!(page.contains(&flag), "{flag} is missing");
+            let help = arg.get_help().expect("it has help").to_string();
+            let default = help.split_once("[default: ").map(|(_, it)| it.trim_end_matches(']'));
+            // The page has its own words for a default that isn't one value.
+            if let Some((row, default)) = row.zip(default.filter(|it| !it.contains(' '))) {
+                assert!(row.contains(&format!("`{default}`")), "{row} lacks {default}");
+            }
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use anyhow::{bail, ensure};
 use dlog_node::base::oidc::OidcConfig;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(clap::Args, Debug, Default, Clone, PartialEq)]
 pub struct OidcArgs {
@@ -16,7 +16,7 @@ pub struct OidcArgs {
     #[arg(long, env = "DLOG_OIDC_AUDIENCE_CLAIM", value_name = "CLAIM")]
     oidc_audience_claim: Option<String>,
     /// The provider's public keys [default: from its discovery document]
-    #[arg(long, env = "DLOG_OIDC_JWKS", value_name = "URL|FILE")]
+    #[arg(long, env = "DLOG_OIDC_JWKS", value_name = "URL|FILE", value_hint = clap::ValueHint::FilePath)]
     oidc_jwks: Option<String>,
     /// The claim that has the user's name; a nested one is a JSON pointer, like /user/name
     /// [default: sub]
@@ -28,21 +28,6 @@ pub struct OidcArgs {
 }
 
 impl OidcArgs {
-    /// Takes the missing settings from a config file in this folder.
-    pub fn or(self, file: OidcArgs, folder: &Path) -> OidcArgs {
-        let place = |jwks: String| {
-            if jwks.contains("://") { jwks } else { folder.join(jwks).display().to_string() }
-        };
-        OidcArgs {
-            oidc_issuer: self.oidc_issuer.or(file.oidc_issuer),
-            oidc_audience: self.oidc_audience.or(file.oidc_audience),
-            oidc_audience_claim: self.oidc_audience_claim.or(file.oidc_audience_claim),
-            oidc_jwks: self.oidc_jwks.or(file.oidc_jwks.map(place)),
-            oidc_user_claim: self.oidc_user_claim.or(file.oidc_user_claim),
-            oidc_ca: self.oidc_ca.or(file.oidc_ca.map(|path| folder.join(path))),
-        }
-    }
-
     /// `None` without any of the flags.
     ///
     /// # Errors

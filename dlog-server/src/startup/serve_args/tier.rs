@@ -44,18 +44,6 @@ impl TierArgs {
             .map(|config| TierConfig { cache_bytes: config.cache_bytes.min(most), ..config }))
     }
 
-    /// Takes the missing settings from `other`.
-    pub fn or(self, other: TierArgs) -> TierArgs {
-        TierArgs {
-            tier: self.tier.or(other.tier),
-            tier_endpoint: self.tier_endpoint.or(other.tier_endpoint),
-            tier_credentials: self.tier_credentials.or(other.tier_credentials),
-            tier_cache: self.tier_cache.or(other.tier_cache),
-            tier_rate: self.tier_rate.or(other.tier_rate),
-            tier_delete_delay: self.tier_delete_delay.or(other.tier_delete_delay),
-        }
-    }
-
     /// Fills in defaults and validates, without contacting the store. `None` without `--tier`.
     ///
     /// # Errors
