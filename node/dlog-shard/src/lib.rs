@@ -15,6 +15,7 @@ pub mod backlog;
 pub mod committer;
 pub mod coordinator_state;
 mod disk_load;
+mod dispatch;
 pub mod fair_queue;
 pub mod fence;
 pub mod flusher;
@@ -33,6 +34,7 @@ pub use committer::{
     BudgetOptions, Committed, Committer, CommitterOptions, CommitterOutput, CommitterPort,
 };
 pub use disk_load::DiskLoad;
+pub use dispatch::{Fetch, ReplicaPort, StateWork, dispatch};
 pub use fair_queue::FairQueue;
 pub use fence::TruncationFence;
 pub use flusher::{Flusher, FlusherOutput, FlusherPort};

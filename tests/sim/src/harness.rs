@@ -9,5 +9,6 @@ pub mod shard;
 pub mod store;
 
 pub use cluster::Cluster;
+pub use dlog_shard::Fetch;
 pub use peer_check::{Bundle, PeerCheck};
-pub use shard::{DiskReport, Fetch, Recovered, SHARD, Shard};
+pub use shard::{DiskReport, Recovered, SHARD, Shard};

@@ -17,6 +17,7 @@ use dlog_core::{Term, tier};
 use dlog_replication::leadership::Balancer;
 use dlog_replication::links::Links;
 use dlog_replication::{Catalogue, Intent, LocalReplicas};
+use dlog_shard::StateWork;
 use dlog_shard::{CommitterOutput, Loaded, Next};
 use dlog_storage::state_store::memory::MemoryStateStore;
 use dlog_storage::{GroupNumber, LoseUnsynced, SimDisk, StallWatch};
@@ -249,7 +250,7 @@ pub struct ApplyThread {
     /// The catalogue that it changes.
     pub catalogue: Catalogue,
     /// What it hasn't looked at.
-    pub queue: VecDeque<(ReplicaId, ApplyMessage)>,
+    pub queue: VecDeque<(ReplicaId, StateWork)>,
     /// Whether it is scheduled.
     pub due: bool,
     /// When it last synced the state store, in nanoseconds.
@@ -262,31 +263,11 @@ pub struct ApplyThread {
 #[derive(Debug, Default)]
 pub struct StatesThread {
     /// What it hasn't looked at.
-    pub queue: VecDeque<(ReplicaId, ApplyMessage)>,
+    pub queue: VecDeque<(ReplicaId, StateWork)>,
     /// Whether it is scheduled.
     pub due: bool,
     /// When it last synced the states, in nanoseconds.
     pub synced_at: u64,
-}
-
-/// What an apply thread is told.
-#[derive(Debug)]
-pub enum ApplyMessage {
-    /// Committed commands.
-    Commands(Vec<Frame>),
-    /// A peer needs the state.
-    TakeState,
-    /// A state came with a snapshot.
-    Install {
-        /// What it is as of.
-        index: LogIndex,
-        /// All of it.
-        state: StateImage,
-        /// To be kept with it.
-        origin: Bytes,
-    },
-    /// The replica is gone for good, and its state with it.
-    Forget,
 }
 
 /// Why a node is out of the cluster for good.

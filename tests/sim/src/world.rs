@@ -33,6 +33,7 @@ mod reading;
 mod recovery;
 mod redrives;
 mod repairs;
+mod replica_port;
 mod requests;
 mod segments;
 mod starts;

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use dlog_consensus::StateImage;
 use dlog_core::{Frame, LogId, LogIndex, LogKind, ReplicaId};
-use dlog_shard::CommitterMessage;
+use dlog_shard::{CommitterMessage, StateWork};
 use dlog_storage::StorageError;
 use std::collections::VecDeque;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -18,31 +18,8 @@ const SYNC_EVERY: Duration = Duration::from_secs(10);
 
 /// A message to an apply thread.
 pub enum ApplyMessage {
-    /// Committed frames of a log, in order.
-    Frames {
-        /// The log's replica here.
-        replica: ReplicaId,
-        /// The frames, contiguous with the earlier ones.
-        frames: Vec<Frame>,
-    },
-    /// A peer needs the state as of now.
-    TakeState {
-        /// The log's replica here.
-        replica: ReplicaId,
-    },
-    /// A state came with a snapshot.
-    Install {
-        /// The log's replica here.
-        replica: ReplicaId,
-        /// The entry that the state is as of.
-        index: LogIndex,
-        /// All of it.
-        state: StateImage,
-        /// The origin, which is stored with the state.
-        origin: Bytes,
-    },
-    /// A replica is gone for good, and its state with it.
-    Forget { replica: ReplicaId },
+    /// Work for the state of a replica here.
+    Work(ReplicaId, StateWork),
     /// End, after everything before.
     Stop,
 }
@@ -158,14 +135,14 @@ impl<M: StateMachine> Thread<'_, M> {
     }
 
     fn take(&mut self, message: &ApplyMessage) -> Result<(), StorageError> {
-        match message {
-            ApplyMessage::Frames { replica, frames } => self.machine.apply(*replica, frames),
-            ApplyMessage::TakeState { replica } => self.machine.take(*replica),
-            ApplyMessage::Install { replica, index, state, origin } => {
+        let ApplyMessage::Work(replica, work) = message else { return Ok(()) };
+        match work {
+            StateWork::Commands(frames) => self.machine.apply(*replica, frames),
+            StateWork::TakeState => self.machine.take(*replica),
+            StateWork::Install { index, state, origin } => {
                 self.machine.install(*replica, *index, state, origin.clone())
             }
-            ApplyMessage::Forget { replica } => self.machine.forget(*replica),
-            ApplyMessage::Stop => Ok(()),
+            StateWork::Forget => self.machine.forget(*replica),
         }
     }
 

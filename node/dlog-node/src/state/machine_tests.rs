@@ -6,6 +6,7 @@ use crate::shard::apply::ApplyMessage;
 use dlog_core::limits::STATE_BYTES_MAX;
 use dlog_core::{FrameKind, LogId, NodeId, Term};
 use dlog_replication::command::{Command, CommandBody, CommandId, RegisterNode};
+use dlog_shard::StateWork;
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::state_store::StateChange;
 use dlog_storage::state_store::memory::MemoryStateStore;
@@ -186,7 +187,7 @@ fn a_full_disk_holds_the_state_back_and_loses_nothing() {
     let (messages, queue) = mpsc::channel();
     for node in 1..=3 {
         let frames = vec![register(node)];
-        messages.send(ApplyMessage::Frames { replica: replica(), frames }).expect("open");
+        messages.send(ApplyMessage::Work(replica(), StateWork::Commands(frames))).expect("open");
     }
     let running = std::thread::spawn(move || crate::shard::apply::run(thread, &queue, disks));
     let applied =
@@ -205,7 +206,7 @@ fn a_full_disk_holds_the_state_back_and_loses_nothing() {
     // A node can be stopped all the same; its next start applies what is missing.
     store.refuses.store(u32::MAX, Ordering::Release);
     messages
-        .send(ApplyMessage::Frames { replica: replica(), frames: vec![register(4)] })
+        .send(ApplyMessage::Work(replica(), StateWork::Commands(vec![register(4)])))
         .expect("open");
     messages.send(ApplyMessage::Stop).expect("open");
     running.join().expect("no panic").expect("a good end");

@@ -2,11 +2,12 @@
 
 use super::store::Store;
 use super::{Bundle, PeerCheck};
-use dlog_consensus::{FetchId, Input, PeerMessage, ReplicaOptions, WriteId};
+use dlog_consensus::{Input, PeerMessage, ReplicaOptions, WriteId};
 use dlog_core::write::{LogPoint, RestoredReplica};
 use dlog_core::{
-    ClusterId, Fault, Frame, GroupNumber, LogIndex, MonotonicTime, ReplicaId, ShardId, TimestampMs,
+    ClusterId, Fault, Frame, GroupNumber, MonotonicTime, ReplicaId, ShardId, TimestampMs,
 };
+use dlog_shard::Fetch;
 use dlog_shard::{Loaded, Replicator, RestoreError, RestoreOptions, StatesFound, restore};
 use dlog_storage::space::space_keeper::open_store;
 use dlog_storage::{
@@ -31,17 +32,6 @@ pub enum DiskReport {
     Written(GroupNumber, Vec<WrittenOut>),
     /// Segments were dropped.
     LocalStarts(Vec<(ReplicaId, LogPoint)>),
-}
-
-/// A read of old frames, from `from` to before `to`, that a replica wants for a lagging peer.
-#[derive(Clone, Copy, Debug)]
-pub struct Fetch {
-    pub replica: ReplicaId,
-    pub fetch: FetchId,
-    pub from: LogIndex,
-    pub to: LogIndex,
-    pub max_bytes: u64,
-    pub peer: ReplicaId,
 }
 
 /// What recovery has found on a disk. No loop runs yet.
@@ -139,7 +129,7 @@ impl<C> Shard<C> {
         Some(self.store.readers.get(&fetch.replica)?.read_frames(
             fetch.from,
             fetch.to,
-            fetch.max_bytes as usize,
+            fetch.max_bytes,
         ))
     }
 

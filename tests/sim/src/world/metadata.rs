@@ -4,7 +4,7 @@
 
 use super::{Event, World};
 use crate::clients::{Answer, Asker};
-use crate::node::{ApplyMessage, Inbound, NewReplica, Process, id_of};
+use crate::node::{Inbound, NewReplica, Process, id_of};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
@@ -14,18 +14,14 @@ use dlog_core::{Frame, LogId, LogIndex, LogKind, MonotonicTime, ReplicaId, Term}
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::reconcile::{LocalAction, LocalReplica};
+use dlog_shard::StateWork;
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::{StateStore, StorageError};
 use std::rc::Rc;
 
 impl World {
     /// Work for the apply thread of the replica's log.
-    pub(crate) fn queue_for_apply(
-        &mut self,
-        node: usize,
-        replica: ReplicaId,
-        message: ApplyMessage,
-    ) {
+    pub(crate) fn queue_for_apply(&mut self, node: usize, replica: ReplicaId, message: StateWork) {
         match self.directory.log_of(replica).map_or(LogKind::Metadata, LogId::kind) {
             LogKind::Metadata => {
                 if let Some(process) = &mut self.nodes[node].process {
@@ -79,10 +75,10 @@ impl World {
     fn apply_all(&mut self, node: usize, process: &mut Process) -> Result<(), Failure> {
         while let Some((replica, message)) = process.apply.queue.pop_front() {
             match message {
-                ApplyMessage::Commands(frames) => {
+                StateWork::Commands(frames) => {
                     self.apply_commands(node, process, replica, &frames)?
                 }
-                ApplyMessage::TakeState => {
+                StateWork::TakeState => {
                     let state = &self.nodes[node].state;
                     let entries = state.scan(b"").map_err(|error| broken_store(node, &error))?;
                     let taken = Inbound::StateTaken(
@@ -92,11 +88,11 @@ impl World {
                     );
                     process.inbox.push_back(taken);
                 }
-                ApplyMessage::Install { index, state, origin } => {
+                StateWork::Install { index, state, origin } => {
                     self.install_state(node, process, replica, index, &state, origin)?;
                 }
                 // Group 0 is never deleted.
-                ApplyMessage::Forget => {}
+                StateWork::Forget => {}
             }
         }
         let applied = process.catalogue.applied();

@@ -3,23 +3,19 @@
 
 use super::metadata::broken_store;
 use super::{Event, World};
-use crate::node::{ApplyMessage, Inbound, Process};
+use crate::node::{Inbound, Process};
 use crate::options::Shape;
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use dlog_core::{LogIndex, ReplicaId};
 use dlog_groups::changes;
+use dlog_shard::StateWork;
 use dlog_shard::{CommitterMessage, SegmentCommand, coordinator_state};
 use dlog_storage::{StateStore, StorageError};
 
 impl World {
     /// Work for the thread.
-    pub(crate) fn queue_for_states(
-        &mut self,
-        node: usize,
-        replica: ReplicaId,
-        message: ApplyMessage,
-    ) {
+    pub(crate) fn queue_for_states(&mut self, node: usize, replica: ReplicaId, message: StateWork) {
         if let Some(process) = &mut self.nodes[node].process {
             process.states.queue.push_back((replica, message));
             self.want_apply_states(node);
@@ -78,11 +74,11 @@ impl World {
         node: usize,
         process: &mut Process,
         replica: ReplicaId,
-        message: ApplyMessage,
+        message: StateWork,
     ) -> Result<(), Failure> {
         let broken = |error: StorageError| broken_store(node, &error);
         match message {
-            ApplyMessage::Commands(frames) => {
+            StateWork::Commands(frames) => {
                 let Some(last) = frames.last().map(|frame| frame.index) else { return Ok(()) };
                 let store = self.nodes[node].states.of(replica);
                 if coordinator_state::apply(&store, &frames, changes::decode).map_err(broken)? {
@@ -90,12 +86,12 @@ impl World {
                 }
                 process.inbox.push_back(Inbound::Applied(replica, last));
             }
-            ApplyMessage::TakeState => {
+            StateWork::TakeState => {
                 let (index, image) = coordinator_state::take(&self.nodes[node].states.of(replica))
                     .map_err(broken)?;
                 process.inbox.push_back(Inbound::StateTaken(replica, index, image));
             }
-            ApplyMessage::Install { index, state, origin } => {
+            StateWork::Install { index, state, origin } => {
                 let store = self.nodes[node].states.of(replica);
                 let before = store.applied();
                 let installed =
@@ -105,7 +101,7 @@ impl World {
                 self.tell_disk(node, process, states_synced(vec![(replica, installed.synced)]));
                 self.check_state(node, replica)?;
             }
-            ApplyMessage::Forget => {
+            StateWork::Forget => {
                 self.nodes[node].states.forget(replica);
                 self.counts.group_states_forgotten += 1;
             }

@@ -1,20 +1,21 @@
 //! The replicator: a turn takes what has queued, steps the host, and carries out what it says, in
 //! order.
 
+use super::replica_port::OfReplica;
 use super::{Event, World};
 use crate::broken::Broken;
-use crate::checkers::{bounds, progress};
+use crate::checkers::bounds;
 use crate::clients::{Answer, Asker};
 use crate::harness::{Bundle, DiskReport, Fetch};
-use crate::node::{ApplyMessage, Inbound, Lost, Process, node_of};
+use crate::node::{Inbound, Lost, Process, node_of};
 use crate::report::Failure;
 use crate::schedule::MICROSECOND;
-use dlog_consensus::{FetchError, Input, MessageKind, Output, PeerMessage, Reply, Role, WriteId};
+use dlog_consensus::{FetchError, Input, MessageKind, PeerMessage, Reply, Role, WriteId};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::write::{ReplicaWrite, WriteOp};
 use dlog_core::{Frame, LogId, MonotonicTime, Offset, ReplicaId, Term, TimestampMs};
-use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, ProducerTable, ReplicatorOutput};
-use dlog_storage::LoseUnsynced;
+use dlog_shard::StateWork;
+use dlog_shard::{CommitterMessage, MESSAGES_PER_TURN, ProducerTable, ReplicatorOutput, dispatch};
 use std::collections::BTreeMap;
 
 /// Bytes of proposals in one step: with one request more they still fit into a group of the small
@@ -255,102 +256,11 @@ impl World {
                 }
                 ReplicatorOutput::Received(_) => {}
                 ReplicatorOutput::StateEnded { replica, .. } => {
-                    self.queue_for_apply(node, replica, ApplyMessage::Forget)
+                    self.queue_for_apply(node, replica, StateWork::Forget)
                 }
                 ReplicatorOutput::FromReplica(replica, output) => {
-                    self.carry_out(node, replica, output)?
+                    dispatch(replica, output, &mut OfReplica { world: self, node, replica })?
                 }
-            }
-        }
-        Ok(())
-    }
-
-    fn carry_out(
-        &mut self,
-        node: usize,
-        replica: ReplicaId,
-        output: Output,
-    ) -> Result<(), Failure> {
-        match output {
-            Output::Send { message } => self.post(node, message)?,
-            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
-                let fetch = Fetch { replica, fetch, from, to, max_bytes, peer };
-                let (life, delay) =
-                    (self.nodes[node].life, self.random.u64(50..3_000) * MICROSECOND);
-                self.schedule.after(delay, Event::Read { node, life, fetch });
-            }
-            Output::Unwritten(frames) => self.tail(node, replica).add(frames),
-            Output::Progress(now) => {
-                self.tail(node, replica).drop_below(now.read_bound);
-                let process = self.nodes[node].process.as_mut().expect("it speaks");
-                let before = process.progress.insert(replica, now).unwrap_or_default();
-                let text = |what| Failure::correctness(format!("replica {replica}: {what}"));
-                progress::moved(&before, &now)
-                    .map_err(|what| text(what).about(self.directory.log_of(replica)))?;
-                self.note_of(replica, format_args!("{replica} progress {now:?}"));
-                self.observe(node, replica)?;
-            }
-            Output::Aborts(aborts) => {
-                self.nodes[node]
-                    .process
-                    .as_mut()
-                    .expect("it speaks")
-                    .aborts
-                    .insert(replica, aborts);
-            }
-            Output::CheckTransaction { check, ask } => {
-                self.send_partition_check(replica, check, ask)
-            }
-            Output::Role(now) => {
-                self.note_of(replica, format_args!("{replica} role {now:?}"));
-                if let Some(process) =
-                    self.nodes[node].process.as_mut().filter(|process| process.has_groups(replica))
-                {
-                    process.progress.insert(replica, now);
-                    self.resume_transactions(replica);
-                    self.want_coordinate(node);
-                }
-            }
-            Output::Refused { from, refusal } => {
-                self.note_of(
-                    replica,
-                    format_args!("{replica} refuses a message of {from}: {refusal}"),
-                );
-            }
-            Output::Confirmed { .. } if self.is_lost(node) => {}
-            Output::Confirmed { intent, membership_index, membership } => {
-                self.note_of(
-                    replica,
-                    format_args!(
-                        "{replica} confirms {intent} as of {membership_index}: {membership:?}"
-                    ),
-                );
-                self.confirm(node, replica, intent, membership_index, &membership);
-            }
-            Output::Fatal { .. } if self.is_lost(node) => {
-                // It got what it should not have been given, and noticed.
-                self.kill(node, LoseUnsynced::Nothing);
-                return Ok(());
-            }
-            Output::Fatal { reason } => {
-                let log = self.directory.log_of(replica);
-                return Err(Failure::crash(format!("replica {replica}: {reason}")).about(log));
-            }
-            Output::Apply { frames } => {
-                self.queue_for_apply(node, replica, ApplyMessage::Commands(frames))
-            }
-            Output::Measure { span } => self.measure_later(node, replica, span),
-            Output::TakeState => self.queue_for_apply(node, replica, ApplyMessage::TakeState),
-            Output::InstallState { index, state, origin } => {
-                self.queue_for_apply(node, replica, ApplyMessage::Install { index, state, origin });
-            }
-            Output::Write { .. }
-            | Output::Reply { .. }
-            | Output::Repair { .. }
-            | Output::Compacted(_)
-            | Output::Tiered(_)
-            | Output::Intact => {
-                unreachable!("the replicator sees to it")
             }
         }
         Ok(())
@@ -393,7 +303,7 @@ impl World {
     }
 
     /// A message leaves.
-    fn post(&mut self, node: usize, message: PeerMessage) -> Result<(), Failure> {
+    pub(super) fn post(&mut self, node: usize, message: PeerMessage) -> Result<(), Failure> {
         if !self.options.broken.spares_promises() && !self.is_lost(node) {
             let log = self.directory.log_of(message.from);
             self.checkers

@@ -10,12 +10,16 @@ use crate::shard::inbox::Inbox;
 use crate::shard::outbox::TurnMessages;
 use crate::shard::read_thread::{FetchRequest, ReadRequest};
 use crate::shard::replicas::{ReplicaProgress, Replicas};
-use dlog_consensus::{Host, Output, Refusal, Role, Span};
+use dlog_consensus::{Host, Membership, PeerMessage, Refusal, Role, Span};
 use dlog_core::error::{ErrorDetail, ErrorReason};
-use dlog_core::transaction::AbortIndex;
-use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId, limits};
-use dlog_shard::{CommitterMessage, ReplicatorOutput, SegmentCommand, Tail};
+use dlog_core::transaction::{AbortIndex, Check, CheckId};
+use dlog_core::{LogId, LogIndex, MonotonicTime, Offset, ReplicaId};
+use dlog_shard::{
+    CommitterMessage, Fetch, ReplicaPort, ReplicatorOutput, SegmentCommand, StateWork, Tail,
+    dispatch,
+};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -99,9 +103,11 @@ impl Port {
             }
             ReplicatorOutput::Received(bytes) => self.inbox.received().release(bytes),
             ReplicatorOutput::StateEnded { replica, log } => {
-                self.channels.apply.send(log, ApplyMessage::Forget { replica });
+                self.channels.apply.send(log, ApplyMessage::Work(replica, StateWork::Forget));
             }
-            ReplicatorOutput::FromReplica(replica, output) => self.route_output(replica, output),
+            ReplicatorOutput::FromReplica(replica, output) => {
+                let Ok(()) = dispatch(replica, output, &mut OfReplica { port: self, replica });
+            }
         }
     }
 
@@ -116,113 +122,6 @@ impl Port {
         error
     }
 
-    fn note_election(&self, replica: ReplicaId, now: ReplicaProgress) {
-        let Some(&log) = self.logs.get(&replica) else { return };
-        if let Some(handle) = self.replicas.get(log) {
-            handle.note_term(now.term);
-        }
-        if is_coordinator(log) {
-            self.replicas.errands.send(Errand::Leads(log));
-        }
-    }
-
-    fn route_output(&mut self, replica: ReplicaId, output: Output) {
-        match output {
-            Output::Send { message } => self.messages.push(message),
-            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
-                if let Some(&log) = self.logs.get(&replica) {
-                    let max_bytes = usize::try_from(max_bytes)
-                        .unwrap_or(usize::MAX)
-                        .min(limits::CATCH_UP_READ_BYTES_MAX);
-                    self.catch_up.add(FetchRequest {
-                        replica,
-                        peer,
-                        log,
-                        fetch,
-                        from,
-                        to,
-                        max_bytes,
-                    });
-                }
-            }
-            Output::Measure { span } => self.measure(replica, span),
-            Output::Unwritten(frames) => {
-                _ = self.published.get(&replica).map(|to| to.tail.add(frames))
-            }
-            Output::Progress(now) => self.publish(replica, now),
-            Output::Role(now) => {
-                tracing::debug!(
-                    partition = self.name(replica),
-                    term = %now.term,
-                    role = ?now.role,
-                    leader = ?now.leader,
-                    "role"
-                );
-                self.count_role(replica, now);
-                self.publish(replica, now);
-                if now.role == Role::Leader {
-                    self.note_election(replica, now);
-                }
-            }
-            Output::Aborts(aborts) => self.publish_aborts(replica, aborts),
-            Output::CheckTransaction { check: id, ask: check } => {
-                if let Some(&log) = self.logs.get(&replica) {
-                    self.replicas.errands.send(Errand::Check { log, id, check });
-                }
-            }
-            Output::Apply { frames } => {
-                self.apply(replica, ApplyMessage::Frames { replica, frames });
-            }
-            Output::Confirmed { intent, membership_index, membership } => {
-                if let Some(&log) = self.logs.get(&replica) {
-                    // If the channel is full, the replica confirms again later.
-                    let messages =
-                        Confirmation { log, intent, membership_index, membership: *membership };
-                    let _ = self.channels.confirmations.try_send(messages);
-                }
-            }
-            Output::TakeState => {
-                self.apply(replica, ApplyMessage::TakeState { replica });
-            }
-            Output::InstallState { index, state, origin } => {
-                self.apply(replica, ApplyMessage::Install { replica, index, state, origin });
-            }
-            Output::Write { .. }
-            | Output::Reply { .. }
-            | Output::Repair { .. }
-            | Output::Compacted(_)
-            | Output::Tiered(_)
-            | Output::Intact => {
-                unreachable!("the replicator sees to it")
-            }
-            // These refusals are normal. The raft crate repeats its request to campaign, though the
-            // first has begun a write. A replica that has just left a log may answer an earlier
-            // request. And a leader gets this disk's state only with the answer to its next
-            // heartbeat.
-            Output::Refused { from, refusal } if is_usual(&refusal) => {
-                let partition = self.name(replica);
-                let peer = self.replicas.names.of_node(from.node());
-                tracing::debug!(
-                    partition,
-                    peer,
-                    %refusal,
-                    "a peer's message came too early or too late"
-                );
-            }
-            Output::Refused { from, refusal: Refusal::Committed(index) } => {
-                self.note_fork(replica, from, index)
-            }
-            Output::Refused { from, refusal } => {
-                let partition = self.name(replica);
-                let peer = self.replicas.names.of_node(from.node());
-                tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
-            }
-            Output::Fatal { reason } => {
-                crate::base::fatal::fatal(&format!("{}: {reason}", self.name(replica)))
-            }
-        }
-    }
-
     fn note_fork(&self, replica: ReplicaId, leader: ReplicaId, index: LogIndex) {
         let handle = self.logs.get(&replica).and_then(|log| self.replicas.get(*log));
         if handle.is_some_and(|handle| handle.fork.set((leader.node(), index)).is_ok()) {
@@ -234,19 +133,6 @@ impl Port {
                 %index,
                 "the history has forked: a leader lacks a committed entry"
             );
-        }
-    }
-
-    fn measure(&self, replica: ReplicaId, span: Span) {
-        if let Some(&log) = self.logs.get(&replica) {
-            let _ = self.channels.reads.send(ReadRequest::Measure { replica, log, span });
-        }
-    }
-
-    /// Sends a message to the state machine of a replica's log.
-    fn apply(&self, replica: ReplicaId, message: ApplyMessage) {
-        if let Some(log) = self.logs.get(&replica) {
-            self.channels.apply.send(*log, message);
         }
     }
 
@@ -295,11 +181,115 @@ impl Port {
     }
 }
 
+/// The port of one replica.
+struct OfReplica<'a> {
+    port: &'a mut Port,
+    replica: ReplicaId,
+}
+
+impl OfReplica<'_> {
+    /// `None` once the replica is removed. Its last outputs are then dropped.
+    fn log(&self) -> Option<LogId> {
+        self.port.logs.get(&self.replica).copied()
+    }
+}
+
+impl ReplicaPort for OfReplica<'_> {
+    type Error = Infallible;
+
+    fn send(&mut self, message: PeerMessage) -> Result<(), Infallible> {
+        self.port.messages.push(message);
+        Ok(())
+    }
+
+    fn fetch(&mut self, Fetch { replica, peer, fetch, from, to, max_bytes }: Fetch) {
+        let Some(log) = self.log() else { return };
+        self.port.catch_up.add(FetchRequest { replica, peer, log, fetch, from, to, max_bytes });
+    }
+
+    fn measure(&mut self, span: Span) {
+        let Some(log) = self.log() else { return };
+        let _ = self.port.channels.reads.send(ReadRequest::Measure {
+            replica: self.replica,
+            log,
+            span,
+        });
+    }
+
+    fn apply(&mut self, work: StateWork) {
+        let Some(log) = self.log() else { return };
+        self.port.channels.apply.send(log, ApplyMessage::Work(self.replica, work));
+    }
+
+    fn tail(&mut self) -> Option<&Tail> {
+        self.port.published.get(&self.replica).map(|published| &*published.tail)
+    }
+
+    fn progress(&mut self, now: ReplicaProgress) -> Result<(), Infallible> {
+        self.port.publish(self.replica, now);
+        Ok(())
+    }
+
+    fn role(&mut self, now: ReplicaProgress) {
+        tracing::debug!(
+            partition = self.port.name(self.replica),
+            term = %now.term,
+            role = ?now.role,
+            leader = ?now.leader,
+            "role"
+        );
+        self.port.count_role(self.replica, now);
+        self.port.publish(self.replica, now);
+        let Some(log) = self.log().filter(|_| now.role == Role::Leader) else { return };
+        if let Some(handle) = self.port.replicas.get(log) {
+            handle.note_term(now.term);
+        }
+        if is_coordinator(log) {
+            self.port.replicas.errands.send(Errand::Leads(log));
+        }
+    }
+
+    fn aborts(&mut self, aborts: Arc<AbortIndex>) {
+        self.port.publish_aborts(self.replica, aborts);
+    }
+
+    fn check_transaction(&mut self, id: CheckId, check: Check) {
+        let Some(log) = self.log() else { return };
+        self.port.replicas.errands.send(Errand::Check { log, id, check });
+    }
+
+    fn confirmed(&mut self, intent: LogIndex, membership_index: LogIndex, membership: Membership) {
+        let Some(log) = self.log() else { return };
+        // If the channel is full, the replica confirms again later.
+        let confirmation = Confirmation { log, intent, membership_index, membership };
+        let _ = self.port.channels.confirmations.try_send(confirmation);
+    }
+
+    fn refused(&mut self, from: ReplicaId, refusal: Refusal) {
+        if let Refusal::Committed(index) = refusal {
+            return self.port.note_fork(self.replica, from, index);
+        }
+        let partition = self.port.name(self.replica);
+        let peer = self.port.replicas.names.of_node(from.node());
+        if is_usual(&refusal) {
+            tracing::debug!(partition, peer, %refusal, "a peer's message came too early or too late");
+        } else {
+            tracing::warn!(partition, peer, %refusal, "rejected a message from a peer");
+        }
+    }
+
+    fn fatal(&mut self, reason: String) -> Result<(), Infallible> {
+        crate::base::fatal::fatal(&format!("{}: {reason}", self.port.name(self.replica)))
+    }
+}
+
 fn is_coordinator(log: LogId) -> bool {
     log.has_state() && log != LogId::GROUP_ZERO
 }
 
-/// Whether a refusal is expected in normal operation.
+/// Whether a refusal is expected in normal operation. The raft crate repeats its request to
+/// campaign, though the first has begun a write. A replica that has just left a log may answer an
+/// earlier request. And a leader gets this disk's state only with the answer to its next heartbeat.
 fn is_usual(refusal: &Refusal) -> bool {
     matches!(
         refusal,

@@ -2,10 +2,15 @@
 
 use super::{Answer, ApplyJob, Checks, Cluster, Job, words};
 use crate::harness::{Fetch, Shard};
-use dlog_consensus::{Input, Output, WriteId};
+use dlog_consensus::{
+    Input, Membership, Output, PeerMessage, Refusal, ReplicaProgress, Span, WriteId,
+};
+use dlog_core::transaction::{AbortIndex, Check, CheckId};
 use dlog_core::write::{ReplicaWrite, WriteOp};
-use dlog_core::{MonotonicTime, ReplicaId, RequestId};
-use dlog_shard::{CommitterMessage, ReplicatorOutput};
+use dlog_core::{LogIndex, MonotonicTime, ReplicaId, RequestId};
+use dlog_shard::{CommitterMessage, ReplicaPort, ReplicatorOutput, StateWork, Tail, dispatch};
+use std::convert::Infallible;
+use std::sync::Arc;
 
 impl Cluster {
     /// Steps a replica, if it runs.
@@ -55,7 +60,9 @@ impl Cluster {
                     self.answers.push(answer);
                 }
                 ReplicatorOutput::FromReplica(..) if self.checks == Checks::Local => {}
-                ReplicatorOutput::FromReplica(replica, output) => self.carry_out(replica, output),
+                ReplicatorOutput::FromReplica(replica, output) => {
+                    let Ok(()) = dispatch(replica, output, &mut OfReplica(self, replica));
+                }
                 ReplicatorOutput::Disk(_) | ReplicatorOutput::Load { .. } => {
                     panic!("no replica needs a repair here")
                 }
@@ -85,73 +92,6 @@ impl Cluster {
         node.jobs.push_back(Job::Write(id, write));
     }
 
-    fn carry_out(&mut self, id: ReplicaId, output: Output) {
-        let who = || words::replica(id);
-        match output {
-            Output::Send { message } => {
-                self.check_message(id, &message);
-                self.send(message);
-            }
-            Output::ReadEntries { fetch, from, to, max_bytes, peer } => {
-                self.transcript.detail(|| {
-                    format!("{} wants {from}..{to} read for {}", who(), words::replica(peer))
-                });
-                self.node_mut(id).reads.push_back(Fetch {
-                    replica: id,
-                    fetch,
-                    from,
-                    to,
-                    max_bytes,
-                    peer,
-                });
-            }
-            Output::Progress(progress) => {
-                self.transcript
-                    .detail(|| format!("{} is at {}", who(), words::progress(&progress)));
-                self.check_told(id, progress);
-                self.node_mut(id).progress = progress;
-                self.check_progress(id);
-            }
-            Output::Unwritten(_) => {}
-            Output::Measure { span } => self.node_mut(id).measures.push_back(span),
-            Output::Aborts(aborts) => self.node_mut(id).aborts = aborts,
-            Output::CheckTransaction { check, ask } => self.transaction_checks.push((check, ask)),
-            Output::Role(change) => {
-                self.transcript.event(|| format!("{} {}", who(), words::role(&change)))
-            }
-            Output::Apply { frames } => {
-                self.node(id).check_applied(&frames);
-                self.node_mut(id).apply.extend(frames.into_iter().map(ApplyJob::Command));
-            }
-            Output::TakeState => self.node_mut(id).apply.push_back(ApplyJob::Take),
-            Output::InstallState { index, state, origin } => {
-                self.node_mut(id).apply.push_back(ApplyJob::Install(index, state, origin));
-            }
-            Output::Confirmed { intent, membership_index: index, membership } => {
-                let members = words::members(&membership);
-                self.transcript.event(|| {
-                    format!("{} confirms intent {intent}: {members}, as of {index}", who())
-                });
-                self.check_confirmed(intent, index, &membership);
-            }
-            Output::Refused { from, refusal } => {
-                self.transcript.event(|| {
-                    format!("{} refuses a message of {}: {refusal}", who(), words::replica(from))
-                });
-                self.refusals.push((id, refusal));
-            }
-            Output::Fatal { reason } => panic!("{} stops: {reason}", who()),
-            Output::Write { .. }
-            | Output::Reply { .. }
-            | Output::Repair { .. }
-            | Output::Compacted(_)
-            | Output::Tiered(_)
-            | Output::Intact => {
-                unreachable!("the replicator sees to it")
-            }
-        }
-    }
-
     /// The state machine does the next `count` things that it was told.
     pub fn apply(&mut self, id: ReplicaId, count: usize) {
         for _ in 0..count {
@@ -175,5 +115,99 @@ impl Cluster {
             };
             self.step(id, input);
         }
+    }
+}
+
+/// The port of one replica of the cluster.
+struct OfReplica<'a>(&'a mut Cluster, ReplicaId);
+
+impl ReplicaPort for OfReplica<'_> {
+    type Error = Infallible;
+
+    fn send(&mut self, message: PeerMessage) -> Result<(), Infallible> {
+        self.0.check_message(self.1, &message);
+        self.0.send(message);
+        Ok(())
+    }
+
+    fn fetch(&mut self, fetch: Fetch) {
+        let Fetch { replica, peer, from, to, .. } = fetch;
+        self.0.transcript.detail(|| {
+            format!(
+                "{} wants {from}..{to} read for {}",
+                words::replica(replica),
+                words::replica(peer)
+            )
+        });
+        self.0.node_mut(replica).reads.push_back(fetch);
+    }
+
+    fn measure(&mut self, span: Span) {
+        self.0.node_mut(self.1).measures.push_back(span);
+    }
+
+    fn apply(&mut self, work: StateWork) {
+        let node = self.0.node_mut(self.1);
+        match work {
+            StateWork::Commands(frames) => {
+                node.check_applied(&frames);
+                node.apply.extend(frames.into_iter().map(ApplyJob::Command));
+            }
+            StateWork::TakeState => node.apply.push_back(ApplyJob::Take),
+            StateWork::Install { index, state, origin } => {
+                node.apply.push_back(ApplyJob::Install(index, state, origin));
+            }
+            StateWork::Forget => {}
+        }
+    }
+
+    fn tail(&mut self) -> Option<&Tail> {
+        None
+    }
+
+    fn progress(&mut self, now: ReplicaProgress) -> Result<(), Infallible> {
+        let OfReplica(cluster, id) = self;
+        cluster
+            .transcript
+            .detail(|| format!("{} is at {}", words::replica(*id), words::progress(&now)));
+        cluster.check_told(*id, now);
+        cluster.node_mut(*id).progress = now;
+        cluster.check_progress(*id);
+        Ok(())
+    }
+
+    fn role(&mut self, now: ReplicaProgress) {
+        self.0.transcript.event(|| format!("{} {}", words::replica(self.1), words::role(&now)));
+    }
+
+    fn aborts(&mut self, aborts: Arc<AbortIndex>) {
+        self.0.node_mut(self.1).aborts = aborts;
+    }
+
+    fn check_transaction(&mut self, id: CheckId, check: Check) {
+        self.0.transaction_checks.push((id, check));
+    }
+
+    fn confirmed(&mut self, intent: LogIndex, index: LogIndex, membership: Membership) {
+        let members = words::members(&membership);
+        self.0.transcript.event(|| {
+            format!("{} confirms intent {intent}: {members}, as of {index}", words::replica(self.1))
+        });
+        self.0.check_confirmed(intent, index, &membership);
+    }
+
+    fn refused(&mut self, from: ReplicaId, refusal: Refusal) {
+        self.0.transcript.event(|| {
+            format!(
+                "{} refuses a message of {}: {refusal}",
+                words::replica(self.1),
+                words::replica(from)
+            )
+        });
+        self.0.refusals.push((self.1, refusal));
+    }
+
+    fn fatal(&mut self, reason: String) -> Result<(), Infallible> {
+        panic!("{} stops: {reason}", words::replica(self.1))
     }
 }
