@@ -58,7 +58,7 @@ groups)
     ;;
 kv) scripts/test/interop.sh --measure tables "$@" ;;
 sql) scripts/test/interop.sh --sql measure_sql.py "$@" ;;
-features) cluster_tests ::long:: ;;
+features) cluster_tests ::long:: && DLOG_TEST_FULL=1 cargo test --workspace --locked --bench features ;;
 http) cluster_tests slow::http_load ;;
 tiering) DLOG_TIERING_PERCENT=${PERCENT:-100} cluster_tests "tier_long::${1:-}" ;;
 *) scripts/test/interop.sh --measure "$suite" "$@" ;;

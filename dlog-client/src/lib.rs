@@ -90,7 +90,7 @@ mod turns;
 pub mod machines {
     pub use crate::consumer::position::Position;
     pub use crate::producer::queue::{
-        Caller, Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed,
+        Caller, Find, FoundLeader, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed,
         QueuedRecords, Refused, Send,
     };
     pub use crate::retry::{Next, Retry, Tries};

@@ -22,7 +22,7 @@ use dlog_core::{ErrorCode, Offset};
 use link::Link;
 use member::{Change, Offsets, by_topic};
 use readers::Readers;
-use starts::{Found, Starts};
+use starts::{FoundStarts, Starts};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ pub struct SharedConsumer {
 struct Lookup {
     grant: u64,
     partitions: Vec<TopicPartition>,
-    found: Result<Found, Error>,
+    found: Result<FoundStarts, Error>,
 }
 
 impl Client {
@@ -350,7 +350,7 @@ impl SharedConsumer {
         let mut assigned = Vec::new();
         let mut together = partitions.len();
         match found {
-            Ok(Found { beginnings, warnings }) => {
+            Ok(FoundStarts { beginnings, warnings }) => {
                 self.readers.warnings.extend(warnings);
                 for beginning in beginnings {
                     if self.link.member().start(grant, &beginning.partition, beginning.to_commit) {

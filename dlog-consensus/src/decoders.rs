@@ -38,7 +38,7 @@ pub fn snapshot(bytes: &[u8]) -> Option<Bytes> {
 /// A state that arrives as a single part.
 pub fn state(bytes: &[u8]) -> Option<Bytes> {
     let part = StatePart::from_proto(StatePartProto::decode(bytes).ok()?).ok()?;
-    let mut assembly = Assembly::of(&part);
+    let mut assembly = Assembly::begin_with(&part);
     assembly.take(&part);
     let image = assembly.is_whole().then(|| assembly.finish()).flatten()?;
     let again = StateImage::of_entries(image.entries().ok()?);

@@ -203,7 +203,7 @@ pub(crate) struct Assembly {
 
 impl Assembly {
     /// Creates an empty assembly for the image that `part` belongs to.
-    pub(crate) fn of(part: &StatePart) -> Assembly {
+    pub(crate) fn begin_with(part: &StatePart) -> Assembly {
         Assembly { total: part.total, crc_wanted: part.crc, bytes: Vec::new(), crc: 0 }
     }
 

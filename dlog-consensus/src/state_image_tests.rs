@@ -10,7 +10,7 @@ fn image(entries: &[(&[u8], &[u8])]) -> StateImage {
 }
 
 fn assemble(image: &StateImage) -> Option<StateImage> {
-    let mut assembly = Assembly::of(&image.part(0));
+    let mut assembly = Assembly::begin_with(&image.part(0));
     while !assembly.is_whole() {
         let part = image.part(assembly.have());
         assert!(assembly.is_of(&part));
@@ -65,7 +65,7 @@ fn what_breaks_a_rule_is_refused() {
 fn bytes_that_changed_on_the_way_are_no_image() {
     let image = image(&[(b"key", b"value")]);
     let mut part = image.part(0);
-    let mut assembly = Assembly::of(&part);
+    let mut assembly = Assembly::begin_with(&part);
     let mut bytes = part.bytes.to_vec();
     bytes[5] ^= 1;
     part.bytes = bytes.into();
@@ -105,7 +105,7 @@ proptest! {
     #[test]
     fn only_the_next_part_is_taken(offsets in proptest::collection::vec(0usize..40, 0..60)) {
         let image = StateImage::of_entries([(Bytes::from_static(b"k"), Bytes::from(vec![9; 30]))]);
-        let mut assembly = Assembly::of(&image.part(0));
+        let mut assembly = Assembly::begin_with(&image.part(0));
         for offset in offsets {
             let mut part = image.part(offset);
             part.bytes.truncate(3);

@@ -237,7 +237,7 @@ impl TopicSettings {
 
     /// How old records are removed.
     pub fn cleanup_policy(&self) -> CleanupPolicy {
-        CleanupPolicy::of(&self.value_of("cleanup.policy"))
+        CleanupPolicy::parse(&self.value_of("cleanup.policy"))
     }
 
     /// Bytes of segments that are kept for each partition; the oldest are deleted first. `None`:

@@ -168,7 +168,7 @@ pub fn run(cli: Cli) -> ExitCode {
     // Nodes need many file descriptors, and so do clients of large clusters.
     dlog_metrics::process::raise_fd_limit();
     if matches!(cli.command, Command::Dev(_) | Command::Serve(_)) {
-        dlog_node::base::limits::restart_if_memory_is_limited();
+        dlog_node_runtime::base::limits::restart_if_memory_is_limited();
     }
     let result = match cli.command {
         Command::Dev(args) => dev::run(args),

@@ -20,7 +20,7 @@ fn main() -> ExitCode {
             .payload_as_str()
             .is_some_and(|text| text.contains("spawn") && text.contains("thread"))
         {
-            dlog_node::base::fatal::note(dlog_node::base::limits::MORE_THREADS);
+            dlog_node_runtime::base::fatal::note(dlog_node_runtime::base::limits::MORE_THREADS);
         }
         std::process::abort();
     }));

@@ -38,7 +38,8 @@ impl TestNode {
     /// Starts it, leading partition 0 of topic `a`.
     pub(crate) async fn start() -> TestNode {
         let dir = tempfile::tempdir().expect("a folder");
-        let played = PlayedNode::start(dir.path());
+        let groups = Arc::<dlog_node_coordinator::Groups>::default();
+        let played = PlayedNode::start_with(dir.path(), groups.clone());
         let listeners = [listen().await, listen().await];
         let addresses =
             listeners.each_ref().map(|socket| socket.local_addr().expect("bound").to_string());
@@ -54,6 +55,7 @@ impl TestNode {
         let server = tokio::spawn(listeners::serve(
             listeners,
             readiness,
+            groups,
             HttpConfig::default(),
             limiter,
             auth,

@@ -60,7 +60,7 @@ assign() {
 kind_of() {
     case ${1##*/} in
     cluster-*) echo cluster ;;
-    dlog_server-* | dlog_node-* | dlog_net-* | dlog_kafka-* | dlog_format-* | dlog_http-* | dlog_mirror-* | dlog_tools-* | dlog_memory-* | dlog_protocol-* | client-*) echo sockets ;;
+    dlog_server-* | dlog_node* | dlog_net-* | dlog_kafka-* | dlog_format-* | dlog_http-* | dlog_mirror-* | dlog_backup-* | dlog_tools-* | dlog_memory-* | dlog_protocol-* | client-*) echo sockets ;;
     *) echo unit ;;
     esac
 }

@@ -3,7 +3,7 @@
 
 use super::link::{Link, LinkEvent, SendPermit};
 use super::queue::{
-    Find, Found, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecords,
+    Find, FoundLeader, NewId, Output, PartitionQueue, PartitionQueueOptions, Placed, QueuedRecords,
     Refused, Send,
 };
 use super::together::Reply;
@@ -58,7 +58,8 @@ pub(crate) struct Pending {
     pub(crate) room: OwnedSemaphorePermit,
 }
 
-type Finding = Pin<Box<dyn Future<Output = Result<(Arc<Link>, Found), Error>> + std::marker::Send>>;
+type Finding =
+    Pin<Box<dyn Future<Output = Result<(Arc<Link>, FoundLeader), Error>> + std::marker::Send>>;
 
 /// A queue's permits for a link's window.
 #[derive(Default)]
@@ -289,7 +290,7 @@ impl Driver {
         }
     }
 
-    fn on_found(&mut self, result: Result<(Arc<Link>, Found), Error>) {
+    fn on_found(&mut self, result: Result<(Arc<Link>, FoundLeader), Error>) {
         self.finding = None;
         let result = match result {
             Ok((link, found)) => {
@@ -419,14 +420,14 @@ impl Driver {
                 Some(NewId::Shared) => Some(shared.shared_id(deadline).await?),
                 Some(NewId::Own) => Some(shared.new_id(deadline).await?),
             };
-            let found = Found { link: link.number, node: link.node, id };
+            let found = FoundLeader { link: link.number, node: link.node, id };
             Ok((link, found))
         })
     }
 }
 
 /// The result of a search for the leader. Never returns if no search is running.
-async fn found(finding: &mut Option<Finding>) -> Result<(Arc<Link>, Found), Error> {
+async fn found(finding: &mut Option<Finding>) -> Result<(Arc<Link>, FoundLeader), Error> {
     match finding {
         Some(finding) => finding.await,
         None => std::future::pending().await,

@@ -147,7 +147,7 @@ pub struct Send {
 
 /// The result of a successful search for the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct FoundLeader {
     /// The number of the link to the leader, unique for each link.
     pub link: u64,
     /// The leader's node.
@@ -425,7 +425,7 @@ impl<W: Caller> PartitionQueue<W> {
     }
 
     /// Takes the result of the search for the leader.
-    pub fn found(&mut self, now: MonotonicTime, result: Result<Found, Refused>) {
+    pub fn found(&mut self, now: MonotonicTime, result: Result<FoundLeader, Refused>) {
         self.finding = false;
         let found = match result {
             Ok(found) => found,

@@ -176,7 +176,8 @@ impl Model {
             self.streams.push(stream);
         }
         let (link, node) = (self.streams.len() as u64, NodeId(node as u32 + 1));
-        self.queue.found(self.now, Ok(Found { link, node, id: find.id.map(|_| ProducerId(7)) }));
+        self.queue
+            .found(self.now, Ok(FoundLeader { link, node, id: find.id.map(|_| ProducerId(7)) }));
     }
 
     /// The next request of a stream arrives, if the node is its stream's.
@@ -434,7 +435,7 @@ fn as_much_again_follows_a_batch_on_its_way() {
         queue.outputs().into_iter().filter(|output| matches!(output, Output::Send(_))).count()
     };
     assert_eq!(give(&mut queue, 100), 0, "nobody was found yet");
-    queue.found(now, Ok(Found { link: 1, node: NodeId(1), id: Some(ProducerId(7)) }));
+    queue.found(now, Ok(FoundLeader { link: 1, node: NodeId(1), id: Some(ProducerId(7)) }));
     assert_eq!(give(&mut queue, 20), 1, "both");
     assert_eq!([60, 59, 1].map(|cost| give(&mut queue, cost)), [0, 0, 1]);
     assert_eq!(give(&mut queue, 1000), 0, "two are on their way");
@@ -461,8 +462,10 @@ fn steady_stream(round_trip_ms: u64) -> (u64, u64) {
         queue.turn(now, || true);
         for output in queue.outputs() {
             match output {
-                Output::Find(_) => queue
-                    .found(now, Ok(Found { link: 1, node: NodeId(1), id: Some(ProducerId(1)) })),
+                Output::Find(_) => queue.found(
+                    now,
+                    Ok(FoundLeader { link: 1, node: NodeId(1), id: Some(ProducerId(1)) }),
+                ),
                 Output::Send(send) => {
                     let count = BatchHeader::decode(&send.batch).expect("a batch").next_offset().0;
                     flying.push_back((ms + round_trip_ms, send.attempt, count));

@@ -39,7 +39,7 @@ pub(super) struct Beginning {
 }
 
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct FoundStarts {
     pub(super) beginnings: Vec<Beginning>,
     pub(super) warnings: Vec<String>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Found {
 impl Starts {
     /// Looks up sorted partitions of one topic. It leaves out those whose offsets wait for a
     /// transaction.
-    pub(super) async fn find(&self, partitions: &[TopicPartition]) -> Result<Found, Error> {
+    pub(super) async fn find(&self, partitions: &[TopicPartition]) -> Result<FoundStarts, Error> {
         let deadline = Deadline::after(self.options.timeout);
         let id = partitions[0].topic_id;
         let FetchPositionsResponse { positions, unstable } =
@@ -62,7 +62,7 @@ impl Starts {
         };
         let stable =
             Vec::from_iter(partitions.iter().filter(|of| !unstable.contains(&of.partition)));
-        let mut found = Found::default();
+        let mut found = FoundStarts::default();
         for alike in stable.chunk_by(|one, next| from(one) == from(next)) {
             let options =
                 ConsumerOptions { from: from(alike[0]), ..ConsumerOptions::clone(&self.options) };

@@ -41,7 +41,7 @@ pub enum Action {
 type ProduceRule = Box<dyn FnMut(u32, &ProduceInput) -> Action + Send>;
 type ConsumeRule = Box<dyn FnMut(u32, Bytes) -> Result<Bytes, Status> + Send>;
 
-pub struct State {
+pub struct FakeCluster {
     pub cluster_id: [u8; 16],
     pub addresses: BTreeMap<u32, String>,
     pub leader: Option<u32>,
@@ -80,7 +80,7 @@ pub struct State {
 
 #[derive(Clone)]
 pub struct Fake {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<FakeCluster>>,
     changed: watch::Sender<()>,
 }
 
@@ -96,7 +96,7 @@ pub fn text(value: Option<Bytes>) -> String {
 
 impl Fake {
     pub async fn start(nodes: u32, partitions: usize) -> Fake {
-        let state = State {
+        let state = FakeCluster {
             cluster_id: [7; 16],
             addresses: BTreeMap::new(),
             leader: Some(1),
@@ -133,7 +133,7 @@ impl Fake {
         fake
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub fn state(&self) -> MutexGuard<'_, FakeCluster> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -149,7 +149,7 @@ impl Fake {
     }
 
     /// Changes the state, and wakes whoever waits for it.
-    pub fn set(&self, change: impl FnOnce(&mut State)) {
+    pub fn set(&self, change: impl FnOnce(&mut FakeCluster)) {
         change(&mut self.state());
         self.changed.send_replace(());
     }
@@ -177,7 +177,7 @@ impl Fake {
     }
 
     /// Waits until the state satisfies `condition`.
-    pub async fn until(&self, condition: impl Fn(&State) -> bool) {
+    pub async fn until(&self, condition: impl Fn(&FakeCluster) -> bool) {
         let mut changed = self.changed.subscribe();
         while !condition(&self.state()) {
             changed.changed().await.expect("the fake lives");

@@ -80,7 +80,7 @@ impl Replica {
             // The state store installs one state at a time.
             Some(known) if known.installing => return,
             other => {
-                let assembly = Assembly::of(&part);
+                let assembly = Assembly::begin_with(&part);
                 let bytes = part.total;
                 *other = Some(Incoming {
                     message,

@@ -27,7 +27,7 @@ impl CleanupPolicy {
     }
 
     /// The policy of a valid value.
-    pub(super) fn of(value: &str) -> CleanupPolicy {
+    pub(super) fn parse(value: &str) -> CleanupPolicy {
         match (value.contains("compact"), value.contains("delete")) {
             (false, true) => CleanupPolicy::Delete,
             (true, false) => CleanupPolicy::Compact,

@@ -13,10 +13,10 @@ use dlog_format::out::note;
 use dlog_format::schemas::settings::RegistryArgs;
 use dlog_http::settings::HttpConfig;
 use dlog_metrics::process;
-use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{ClientListener, NodeConfig, WithoutTls};
-use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::has_identity;
+use dlog_node_runtime::base::certificates::Certificates;
+use dlog_node_runtime::base::config::{ClientListener, NodeConfig, WithoutTls};
+use dlog_node_runtime::base::listen_on::ListenOn;
 use dlog_tools::cert::folder::{CA_KEY, FIRST_ADMIN, Folder};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -86,14 +86,14 @@ impl DevArgs {
             single: true,
             disk_reserve: None,
             journal_dir: None,
-            disk_stall: dlog_node::base::config::DISK_STALL,
+            disk_stall: dlog_node_runtime::base::config::DISK_STALL,
             disk_direct_trial: true,
-            transaction_timeout_max: dlog_node::base::config::TRANSACTION_TIMEOUT_MAX,
-            expiry_check_interval: dlog_node::base::config::EXPIRY_CHECK_INTERVAL,
+            transaction_timeout_max: dlog_node_runtime::base::config::TRANSACTION_TIMEOUT_MAX,
+            expiry_check_interval: dlog_node_runtime::base::config::EXPIRY_CHECK_INTERVAL,
             memory: dlog_memory::Budget::new(
-                dlog_node::base::limits::memory_of_process() / u64::from(self.nodes),
+                dlog_node_runtime::base::limits::memory_of_process() / u64::from(self.nodes),
             ),
-            kafka_members: dlog_node::base::config::KAFKA_MEMBERS,
+            kafka_members: dlog_node_runtime::base::config::KAFKA_MEMBERS,
             file_handles: process::max_fds().unwrap_or(u64::MAX) / u64::from(self.nodes),
             tier: tier.clone(),
             oidc: None,
@@ -111,7 +111,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<Exit> {
     // The nodes start together, so warnings about peers that are briefly unreachable are noise.
     // They also share the file handles of one process, of which a trial needs few.
     dlog_format::cli::runtime::init_tracing(
-        "warn,dlog_node::peer=error,dlog_node::api::peers=error,dlog_node::base::handles=error",
+        "warn,dlog_node_runtime::peer=error,dlog_node::api::peers=error,dlog_node_runtime::base::handles=error",
     );
     name_ignored_variables();
     let last_port = u32::from(args.port_base) + 10 * u32::from(args.nodes - 1) + 3;

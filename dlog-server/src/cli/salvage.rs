@@ -5,13 +5,13 @@ mod copying;
 mod remains;
 
 use anyhow::{anyhow, ensure};
+use dlog_backup::missing::{self, Missing, Why};
+use dlog_backup::{BackupArgs, NewBackup, TopicFile, selection};
 use dlog_core::{TopicName, text};
 use dlog_format::cli::runtime;
 use dlog_format::exit::Exit;
 use dlog_format::show::table;
 use dlog_format::{out, units};
-use dlog_tools::backup::missing::{self, Missing, Why};
-use dlog_tools::backup::{BackupArgs, NewBackup, TopicFile, selection};
 use remains::{EACH_SIDE, Remains};
 use serde_json::{Value, json};
 

@@ -8,8 +8,8 @@ use anyhow::Context;
 use dlog_format::cli::runtime::init_tracing;
 use dlog_format::cli::signals::StopSignals;
 use dlog_format::exit::{Exit, ExitError};
-use dlog_node::base::errors::StartError;
-use dlog_node::base::permissions::check_writable;
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::base::permissions::check_writable;
 use dlog_storage::StorageError;
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ fn serve(args: ServeArgs) -> anyhow::Result<Exit> {
         if error.is::<StartError>() { error } else { ExitError::usage(format!("{error:#}")) }
     })?;
     let threads = socket_threads().min(config.node.memory.socket_threads_max());
-    dlog_node::base::limits::check_threads(config.node.shards, threads)?;
+    dlog_node_runtime::base::limits::check_threads(config.node.shards, threads)?;
     check_writable(&config.node.data_dir)?;
     config.node.journal_dir.as_deref().map_or(Ok(()), check_writable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -2,7 +2,7 @@
 
 use super::inspect::require_folder;
 use dlog_core::NodeId;
-use dlog_node::base::journal_dir::{place, with_dirs};
+use dlog_node_runtime::base::journal_dir::{place, with_dirs};
 use dlog_recovery::{StoredState, StoredStates};
 use dlog_replication::Catalogue;
 use dlog_replication::bootstrap::group_zero_replica;

@@ -7,6 +7,7 @@ use dlog_core::LogIndex;
 use dlog_format::cli::{Output, runtime};
 use dlog_format::exit::Exit;
 use dlog_format::out;
+use dlog_format::progress::Progress;
 use dlog_node::lifecycle::damage::{check_shards, ways_back};
 use dlog_recovery::StoredStates;
 use dlog_replication::bootstrap::group_zero_replica;
@@ -14,7 +15,6 @@ use dlog_storage::directory::identity;
 use dlog_storage::inspect::Damage;
 use dlog_storage::inspect::verify::{VerifyReport, data_directory};
 use dlog_storage::{Identity, StorageError};
-use dlog_tools::progress::Progress;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 

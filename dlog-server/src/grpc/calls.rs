@@ -14,10 +14,11 @@ use dlog_memory::{ELEMENT_BYTES, RESERVATION_BYTES_MAX, Reservation, heavy};
 use dlog_node::api::NodeContext;
 use dlog_node::api::cluster::metadata::{self, Metadata};
 use dlog_node::api::diagnostics::Diagnostics;
-use dlog_node::api::groups::GroupApi;
-use dlog_node::api::queues::QueueApi;
-use dlog_node::api::transactions::service::TransactionApi;
-use dlog_node::base::errors::{invalid_argument, no_memory};
+use dlog_node_coordinator::CoordinatorContext;
+use dlog_node_coordinator::api::groups::GroupApi;
+use dlog_node_coordinator::api::queues::QueueApi;
+use dlog_node_coordinator::api::transactions::service::TransactionApi;
+use dlog_node_runtime::base::errors::{invalid_argument, no_memory};
 use std::sync::Arc;
 use tonic::Status;
 use tonic::body::Body;
@@ -39,7 +40,8 @@ pub(crate) struct Coordinators {
 }
 
 impl Coordinators {
-    pub fn new(groups: GroupApi, queues: Arc<QueueApi>) -> Coordinators {
+    pub fn new(groups: GroupApi) -> Coordinators {
+        let queues = QueueApi::new(groups.clone());
         Coordinators { transactions: TransactionApi::new(groups.clone()), groups, queues }
     }
 }
@@ -56,12 +58,12 @@ pub(super) struct FirstRequest {
 impl Services {
     pub(crate) fn new(
         log: LogService,
+        context: Arc<CoordinatorContext>,
         metadata: Arc<Metadata>,
         diagnostics: Arc<Diagnostics>,
     ) -> Services {
-        let context = Arc::clone(&log.context);
         let groups = GroupApi::for_clients(context, Arc::clone(&metadata), log.closing.clone());
-        let coordinators = Coordinators::new(groups.clone(), QueueApi::new(groups));
+        let coordinators = Coordinators::new(groups);
         Services { log, metadata, diagnostics, coordinators }
     }
 
@@ -103,7 +105,7 @@ async fn run<A: Api + Sync>(
     let request = first_request(name, &mut messages, GRPC_MESSAGE_BYTES_MAX).await?;
     // The HTTP/2 library keeps what isn't read, so later messages are not accepted.
     drop(messages);
-    let described = described_partitions(&context, name, &request.message);
+    let described = described_partitions(&context, method, &request.message);
     heavy::run_if(heavy::is_heavy(request.decoded_bytes + described * ELEMENT_BYTES), async move {
         let answer = || answer(call.clone(), request.message.clone());
         counted(&context, method, &request.memory, answer).await
@@ -130,14 +132,10 @@ pub(super) async fn first_request(
 }
 
 /// The number of partitions that a small request may ask about.
-fn described_partitions(context: &NodeContext, method: &str, message: &[u8]) -> usize {
-    let may_describe_all = match method {
-        "Metadata" => {
-            metadata::may_describe_all(fields(message).filter(|field| field.number == 1).count())
-        }
-        method => ["DescribeTier", "ListPartitions", "ListTopics", "LocalTopics", "Placement"]
-            .contains(&method),
-    };
+fn described_partitions(context: &NodeContext, method: &Method, message: &[u8]) -> usize {
+    let named_topics = || fields(message).filter(|field| field.number == 1).count();
+    let may_describe_all = method.lists_partitions
+        || (method.parts().1 == "Metadata" && metadata::may_describe_all(named_topics()));
     if may_describe_all { context.catalogue().partitions().len() } else { 0 }
 }
 

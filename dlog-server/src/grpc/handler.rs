@@ -2,14 +2,14 @@
 
 use super::calls::{Coordinators, Services};
 use super::messages::{Messages, decode};
+use super::peer_routes::PeerRoutes;
 use super::responses::Unary;
 use super::status::to_status;
 use bytes::Bytes;
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
-use dlog_node::api::peers::PeerApi;
-use dlog_node::auth::Caller;
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::status;
 use futures_util::future::BoxFuture;
 use prost::Message;
@@ -53,11 +53,11 @@ impl Api for Arc<Services> {
 
 impl Api for Coordinators {
     fn status(&self, error: ErrorDetail) -> Status {
-        to_status(self.groups.context(), error)
+        to_status(self.groups.context().node(), error)
     }
 }
 
-impl Api for PeerApi {
+impl Api for PeerRoutes {
     fn status(&self, error: ErrorDetail) -> Status {
         status::to_status(&error)
     }
@@ -83,7 +83,7 @@ pub(crate) trait Answer {
 
 impl<M: Message> Answer for M {
     fn encode(self) -> Unary {
-        Unary::of(&self)
+        Unary::encode(&self)
     }
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct WithHeader<M>(pub M, pub &'static str, pub Option<u64>);
 impl<M: Message> Answer for WithHeader<M> {
     fn encode(self) -> Unary {
         let WithHeader(message, name, value) = self;
-        Unary::of(&message).with_header(name, value)
+        Unary::encode(&message).with_header(name, value)
     }
 }
 

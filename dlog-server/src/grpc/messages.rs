@@ -11,7 +11,7 @@ use bytes::{Buf, Bytes};
 use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use dlog_memory::{Arriving, Reservation, TooSlow};
 use dlog_node::api::NodeContext;
-use dlog_node::base::errors::{no_memory, too_slow};
+use dlog_node_runtime::base::errors::{no_memory, too_slow};
 use http_body_util::BodyExt;
 use std::sync::Arc;
 use tonic::body::Body;

@@ -2,10 +2,10 @@
 
 use super::calls::{Coordinators, Services};
 use super::handler::Handler;
+use super::peer_routes::PeerRoutes;
 use super::table;
 use dlog_node::api::Audience;
-use dlog_node::api::peers::PeerApi;
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
@@ -36,6 +36,8 @@ pub(crate) struct Method {
     pub is_for_nodes: bool,
     /// Whether it changes nothing, so that it can be run twice.
     pub only_reads: bool,
+    /// Whether a small request can have an answer about all partitions.
+    pub lists_partitions: bool,
     /// For whom it waits until a node that has just started knows the present; `None` if it doesn't.
     pub audience: Option<Audience>,
     pub target: Target,
@@ -46,7 +48,7 @@ pub(crate) enum Target {
     Services(Handler<Arc<Services>>),
     Coordinators(Handler<Coordinators>),
     /// It also answers while the node starts.
-    Peers(Handler<PeerApi>),
+    Peers(Handler<PeerRoutes>),
 }
 
 /// What the caller of a method needs.
@@ -80,13 +82,21 @@ impl Method {
     }
 
     /// Any other method between nodes.
-    pub fn node(name: &'static str, handler: Handler<PeerApi>) -> Method {
+    pub fn node(name: &'static str, handler: Handler<PeerRoutes>) -> Method {
         Method::new(name, None, Target::Peers(handler))
     }
 
     fn new(name: &'static str, entry: Option<Entry>, target: Target) -> Method {
         let audience = Some(Audience::Clients);
-        Method { name, entry, is_for_nodes: true, only_reads: false, audience, target }
+        Method {
+            name,
+            entry,
+            is_for_nodes: true,
+            only_reads: false,
+            lists_partitions: false,
+            audience,
+            target,
+        }
     }
 
     pub fn not_for_nodes(self) -> Method {
@@ -95,6 +105,10 @@ impl Method {
 
     pub fn reads(self) -> Method {
         Method { only_reads: true, ..self }
+    }
+
+    pub fn lists_partitions(self) -> Method {
+        Method { lists_partitions: true, ..self }
     }
 
     /// It is answered while the cluster waits for its migration.

@@ -10,11 +10,13 @@ use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::peers::PeerApi;
-use dlog_node::auth::Caller;
+use dlog_node_coordinator::api::groups::GroupApi;
+use dlog_node_coordinator::{CoordinatorContext, Groups};
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::ClusterId;
 use http_body_util::{BodyExt, Limited};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
@@ -24,10 +26,28 @@ use tonic::metadata::MetadataMap;
 
 /// The services of the listener for other nodes.
 #[derive(Clone)]
-pub(crate) struct PeerRoutes(pub PeerApi);
+pub(crate) struct PeerRoutes {
+    pub node: PeerApi,
+    groups: Arc<Groups>,
+    /// Set by the first call for a coordinator once the node runs.
+    coordinators: Arc<OnceLock<Coordinators>>,
+}
+
+impl PeerRoutes {
+    pub fn new(node: PeerApi, groups: Arc<Groups>) -> PeerRoutes {
+        PeerRoutes { node, groups, coordinators: Arc::default() }
+    }
+
+    /// The coordinators on this node, which forward nothing.
+    pub fn coordinators(&self) -> Result<&Coordinators, ErrorDetail> {
+        let node = self.node.running()?;
+        let context = || CoordinatorContext::new(Arc::clone(node), Arc::clone(&self.groups));
+        Ok(self.coordinators.get_or_init(|| Coordinators::new(GroupApi::for_peers(context()))))
+    }
+}
 
 /// Answers a call of another node. That node has counted the request's memory and the answer's.
-async fn route(call: Call<PeerApi>, request: Request<Body>) -> Streamed {
+async fn route(call: Call<PeerRoutes>, request: Request<Body>) -> Streamed {
     let (head, body) = request.into_parts();
     let method = Method::at(head.uri.path()).filter(|method| method.is_for_nodes);
     match method.map(|method| &method.target) {
@@ -35,10 +55,9 @@ async fn route(call: Call<PeerApi>, request: Request<Body>) -> Streamed {
             Ok(answer(call, only_message(body).await?).await?.uncounted())
         }
         Some(Target::Coordinators(handler)) => {
-            let formed = call.api.groups().and_then(|groups| Ok((groups, call.api.queues()?)));
-            let (groups, queues) = formed.map_err(|error| call.api.status(error))?;
-            let context = Arc::clone(groups.context());
-            let call = call.to(Coordinators::new(groups, queues));
+            let coordinators = call.api.coordinators().map_err(|it| call.api.status(it))?.clone();
+            let context = Arc::clone(coordinators.groups.context().node());
+            let call = call.to(coordinators);
             let headers = MetadataMap::from_headers(head.headers);
             ClusterId(context.cluster_id().0).check(&headers).map_err(|it| call.api.status(it))?;
             match handler {
@@ -73,13 +92,13 @@ impl Service<Request<Body>> for PeerRoutes {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let connection = ConnectionInfo::of(request.extensions());
-        let auth = Arc::clone(self.0.auth());
+        let auth = Arc::clone(self.node.auth());
         if let Err(error) = auth.admit_node(&connection.transport, None) {
             return refuse(&error);
         }
         connection.settle();
         let transport = connection.transport.clone();
-        let call = Call { api: self.0.clone(), caller: Caller::node(&auth), connection };
+        let call = Call { api: self.clone(), caller: Caller::node(&auth), connection };
         Box::pin(async move {
             tokio::select! {
                 biased;

@@ -7,8 +7,10 @@ use crate::testing::closed::{
 use bytes::Bytes;
 use dlog_client::{ErrorCode, Token, v1};
 use dlog_core::TopicId;
-use dlog_node::auth::Operation::{Alter, AlterConfigs, Create, Delete, Describe, Read, Write};
 use dlog_node::testing::batch_of;
+use dlog_node_runtime::auth::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, Read, Write,
+};
 use dlog_protocol::v1::append_if_request::Condition;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, TopicRef, services, status, tls};
 use dlog_replication::access::Resource;
@@ -307,7 +309,7 @@ async fn every_method_needs_a_login_and_exactly_its_rights() {
 async fn no_way_leads_around_a_right() {
     let node = ClosedNode::start().await;
     let (channel, token) =
-        (channel(&node, true), node.user(&[topic(dlog_node::auth::Operation::All)]).await);
+        (channel(&node, true), node.user(&[topic(dlog_node_runtime::auth::Operation::All)]).await);
 
     // Each request of a stream is judged, and a name doesn't tell whether its topic exists.
     let mut request =

@@ -8,7 +8,7 @@ use dlog_core::limits::GRPC_MESSAGE_BYTES_MAX;
 use dlog_memory::Reservation;
 use dlog_memory::parts::{self, SMALL_PART_BYTES, Unsent};
 use dlog_node::api::NodeContext;
-use dlog_node::base::errors::{no_memory, too_slow};
+use dlog_node_runtime::base::errors::{no_memory, too_slow};
 use futures_util::TryStreamExt;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
@@ -91,7 +91,7 @@ pub struct Unary {
 }
 
 impl Unary {
-    pub fn of(message: &impl Message) -> Unary {
+    pub fn encode(message: &impl Message) -> Unary {
         Unary { message: framed(message), header: None }
     }
 

@@ -30,7 +30,7 @@ pub async fn take(call: Call<Coordinators>, mut messages: Messages) -> Streamed 
     drop(messages);
     let taken = call.api.queues.take_jobs(&call.caller, decode(request.message)?).await;
     let (jobs, memory) = taken.map_err(|error| call.api.status(error))?;
-    Ok(Unary::of(&jobs).send(call.api.groups.context(), memory))
+    Ok(Unary::encode(&jobs).send(call.api.groups.context().node(), memory))
 }
 
 pub async fn join_group(call: Call<Coordinators>, mut messages: Messages) -> Streamed {
@@ -48,7 +48,7 @@ pub async fn join_group(call: Call<Coordinators>, mut messages: Messages) -> Str
     let joined =
         api.groups.join(caller, decode(request.message)?, ReceiverStream::new(ended)).await;
     let answers = joined.map_err(|error| api.status(error))?;
-    let context = Arc::clone(api.groups.context());
+    let context = Arc::clone(api.groups.context().node());
     let encode = move |answer: Result<_, _>| {
         answer.map(|message| responses::framed(&message)).map_err(|error| api.status(error))
     };

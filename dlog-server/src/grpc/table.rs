@@ -5,11 +5,11 @@ use super::calls::{Coordinators, Services};
 use super::handler::{Call, Handler, WithHeader};
 use super::methods::Entry::{self, ChangesLogins, KnownLogin, Login, Role};
 use super::methods::Method;
+use super::peer_routes::PeerRoutes;
 use super::{produce, streams};
 use dlog_node::api::admin::{self, defaults, deletion, leaders};
-use dlog_node::api::peers::PeerApi;
 use dlog_node::api::{cluster, copy, ids, kv, offsets, security};
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use dlog_protocol::dead_letter::BASE_OFFSET_HEADER;
 use dlog_protocol::{CUT_OFF_HEADER, FEATURE_LEVEL_HEADER, v1};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const ADMIN: Entry = Role(Permission::ADMIN);
 
 type OfClient = Call<Arc<Services>>;
 type OfCoordinator = Call<Coordinators>;
-type OfNode = Call<PeerApi>;
+type OfNode = Call<PeerRoutes>;
 
 /// The handler that passes the caller and the request to a coordinator's method, or to a function
 /// of `dlog_node::api`.
@@ -72,8 +72,10 @@ fn admin() -> Vec<Method> {
         Method::client("Admin/AddPartitions", Login, to!(admin::add_partitions)),
         Method::client("Admin/TrimPartition", Login, to!(admin::trim::trim_partition)),
         Method::client("Admin/CompactPartition", Login, to!(admin::compact_partition)),
-        Method::client("Admin/ListTopics", Login, to!(admin::list_topics)).reads(),
-        Method::client("Admin/ListPartitions", Login, to!(admin::list_partitions)).reads(),
+        Method::client("Admin/ListTopics", Login, to!(admin::list_topics))
+            .reads().lists_partitions(),
+        Method::client("Admin/ListPartitions", Login, to!(admin::list_partitions))
+            .reads().lists_partitions(),
         Method::client("Admin/TransferLeadership", OPERATOR, to!(admin::transfer)),
         Method::client("Admin/MovePartition", OPERATOR, to!(admin::relocate)),
         Method::client("Admin/ChangeNode", OPERATOR, to!(admin::change_node)).in_migration(),
@@ -88,7 +90,7 @@ fn admin() -> Vec<Method> {
         Method::client("Admin/DescribeTier", Login,
             with!(|call: OfClient, request: v1::DescribeTierRequest| {
                 admin::tier::describe(call.context(), &call.caller, request.topic).await
-            })).reads(),
+            })).reads().lists_partitions(),
         Method::client("Admin/AllocateProducerId", Login,
             with!(|call: OfClient, request: v1::AllocateProducerIdRequest| {
                 let count = request.count.max(1);
@@ -101,7 +103,7 @@ fn admin() -> Vec<Method> {
 #[rustfmt::skip]
 fn cluster() -> Vec<Method> {
     let all = [
-        Method::client("Cluster/LocalTopics", Login, to!(cluster::local::topics)),
+        Method::client("Cluster/LocalTopics", Login, to!(cluster::local::topics)).lists_partitions(),
         Method::client("Cluster/LocalPositions", Login, to!(cluster::local::positions)),
         Method::client("Cluster/Metadata", Login, with!(|call: OfClient, request| {
             let answer = call.api.metadata.answer(&call.caller, request).await?;
@@ -121,7 +123,7 @@ fn cluster() -> Vec<Method> {
             })).in_migration(),
         Method::client("Cluster/Placement", VIEWER, with!(|call: OfClient, _: v1::PlacementRequest| {
             Ok(cluster::placement(&call.context().catalogue()))
-        })),
+        })).lists_partitions(),
         Method::client("Cluster/NodeStats", VIEWER, with!(|call: OfClient, request| {
             Ok(cluster::node_stats(call.context(), &request))
         })).at_once(),
@@ -234,7 +236,7 @@ fn security() -> Vec<Method> {
 fn nodes() -> Vec<Method> {
     macro_rules! peer {
         (|$api:ident, $request:ident| $body:expr) => {
-            with!(|call: OfNode, $request| { let $api = &call.api; $body })
+            with!(|call: OfNode, $request| { let $api = &call.api.node; $body })
         };
     }
     macro_rules! queue {
@@ -242,22 +244,30 @@ fn nodes() -> Vec<Method> {
             with!(|call: OfCoordinator, $request| { let $api = &call.api.queues; $body })
         };
     }
+    macro_rules! transaction {
+        (|$api:ident, $request:ident| $body:expr) => {
+            with!(|call: OfNode, $request| {
+                let $api = &call.api.coordinators()?.transactions;
+                $body
+            })
+        };
+    }
     vec![
         Method::node("Peer/Bootstrap", peer!(|api, request| Ok(api.bootstrap(&request)))),
         Method::node("Peer/Join", with!(|call: OfNode, request| {
-            call.api.join(&call.connection.transport, request).await
+            call.api.node.join(&call.connection.transport, request).await
         })),
         Method::node("Peer/Forward", with!(|call: OfNode, request| {
-            call.api.forward(&call.connection.transport, request).await
+            call.api.node.forward(&call.connection.transport, request).await
         })),
         Method::node("Peer/Digests", peer!(|api, request| api.digests(request).await)),
         Method::node("Peer/Unread", peer!(|api, request| api.unread(request).await)),
         Method::node("Peer/Ages", peer!(|api, request| api.ages(&request))),
         Method::node("Peer/Echo", peer!(|api, request| api.echo(request))),
         Method::node("Peer/AccessReport", peer!(|api, request| api.access_report(&request))),
-        Method::node("Peer/CheckTransaction", peer!(|api, it| api.check_transaction(it).await)),
-        Method::node("Peer/WriteMarker", peer!(|api, request| api.write_marker(request).await)),
-        Method::node("Peer/CutStep", peer!(|api, request| api.cut_step(request).await)),
+        Method::node("Peer/CheckTransaction", transaction!(|api, it| api.check_transaction(it).await)),
+        Method::node("Peer/WriteMarker", transaction!(|api, it| api.write_marker(it).await)),
+        Method::node("Peer/CutStep", transaction!(|api, request| api.cut_step(request).await)),
         Method::node("Peer/ProbeTier", peer!(|api, request| api.probe_tier(&request).await)),
         Method::node("Peer/TierReport", peer!(|api, request| api.tier_report(request).await)),
         Method::node("Peer/NodeReport", peer!(|api, request| api.node_report(&request).await)),

@@ -6,7 +6,7 @@ use super::{Client, id_of_a, text, topic_a, versions};
 use crate::testing::TestNode;
 use crate::testing::closed::{ADMIN, ClosedNode, OPERATOR, VIEWER, topic};
 use bytes::Bytes;
-use dlog_node::auth::Operation::Read;
+use dlog_node_runtime::auth::Operation::Read;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,

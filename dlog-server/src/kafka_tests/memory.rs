@@ -35,7 +35,7 @@ fn tagged_fields_count_as_elements_and_those_of_the_header_are_not_kept() {
 #[test]
 fn an_answer_whose_length_does_not_fit_is_an_error() {
     let parts = std::iter::repeat_n(Bytes::from(vec![0; MIB]), 4097).collect();
-    assert!(EncodedResponse::of(parts, BytesMut::new()).is_err());
+    assert!(EncodedResponse::from_parts(parts, BytesMut::new()).is_err());
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use crate::testing::closed::{
 };
 use bytes::{Bytes, BytesMut};
 use dlog_client::Token;
-use dlog_node::auth::Operation::{
+use dlog_node_runtime::auth::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
 use dlog_replication::access::{Operation, Resource};

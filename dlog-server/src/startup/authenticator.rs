@@ -8,7 +8,7 @@ use dlog_http::{Gateway, Host};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
 use dlog_node::api::direct_routes::DirectRoutes;
-use dlog_node::auth::{Auth, Caller, Operation, Permission};
+use dlog_node_runtime::auth::{Auth, Caller, Operation, Permission};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
 use std::sync::Arc;

@@ -4,10 +4,10 @@
 
 use anyhow::Context;
 use dlog_format::cli::local_node::{DEV_CERTS, DEV_FILE, LocalNode};
-use dlog_node::base::config::NodeConfig;
-use dlog_node::base::errors::StartError;
-use dlog_node::base::permissions::check_writable;
 use dlog_node::lifecycle::has_identity;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::base::permissions::check_writable;
 use dlog_tools::cert::folder::{FIRST_ADMIN, Folder};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};

@@ -14,8 +14,9 @@ use dlog_net::incoming::Connection;
 use dlog_net::limiter::{ConnectionLimiter, ListenerLimits};
 use dlog_node::api::Readiness;
 use dlog_node::api::peers::{PeerApi, PeerConnection};
-use dlog_node::auth::Auth;
-use dlog_node::base::config::NodeConfig;
+use dlog_node_coordinator::Groups;
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::config::NodeConfig;
 use dlog_protocol::tls::Callers;
 use dlog_protocol::{FILE_DESCRIPTOR_SET, peer_stream};
 use std::future::Future;
@@ -80,6 +81,7 @@ fn server(streams_max: u32) -> Server {
 pub async fn serve(
     listeners: Vec<Vec<TcpListener>>,
     readiness: Arc<Readiness>,
+    groups: Arc<Groups>,
     http: HttpConfig,
     limiter: Arc<ConnectionLimiter>,
     auth: Arc<Auth>,
@@ -97,6 +99,7 @@ pub async fn serve(
     };
     let client_services = Arc::new(ClientServices::new(
         Arc::clone(&readiness),
+        groups,
         Arc::clone(&auth),
         http,
         closing.clone(),
@@ -191,7 +194,8 @@ pub fn limiter_for_clients(
     config: &NodeConfig,
     stats: Arc<ConnectionStats>,
 ) -> anyhow::Result<Arc<ConnectionLimiter>> {
-    let dlog_node::base::handles::Handles { clients: connections, kafka, .. } = config.handles()?;
+    let dlog_node_runtime::base::handles::Handles { clients: connections, kafka, .. } =
+        config.handles()?;
     let few_handles = (connections < limits::CONNECTIONS_MAX).then_some(config.file_handles);
     Ok(ConnectionLimiter::new(
         ListenerLimits {
@@ -227,6 +231,7 @@ pub fn limiter_for_peers(
 pub async fn serve_peers(
     listeners: Vec<TcpListener>,
     api: PeerApi,
+    groups: Arc<Groups>,
     limiter: Arc<ConnectionLimiter>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> anyhow::Result<()> {
@@ -235,7 +240,7 @@ pub async fn serve_peers(
     let served = CancellationToken::new();
     let _end = served.clone().drop_guard();
     let tls = Some((Arc::clone(api.auth()), Callers::Nodes));
-    let service = PeerRoutes(api.clone());
+    let service = PeerRoutes::new(api.clone(), groups);
     let incoming =
         incoming::accept([listeners], limiter, tls).filter_map(move |accepted| match accepted {
             Ok(connection) if connection.first_bytes() == peer_stream::PREFACE => {

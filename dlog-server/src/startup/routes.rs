@@ -18,7 +18,8 @@ use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::Readiness;
 use dlog_node::api::cluster::metadata::Metadata;
 use dlog_node::api::diagnostics::Diagnostics;
-use dlog_node::auth::{Auth, Caller};
+use dlog_node_coordinator::{CoordinatorContext, Groups};
+use dlog_node_runtime::auth::{Auth, Caller};
 use dlog_protocol::ClusterId;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::cluster_id::CLUSTER_ID_HEADER;
@@ -53,6 +54,7 @@ struct Listener {
 /// The services for clients, which are available once the node runs.
 pub(super) struct ClientServices {
     readiness: Arc<Readiness>,
+    groups: Arc<Groups>,
     auth: Arc<Auth>,
     http: HttpConfig,
     closing: CancellationToken,
@@ -65,12 +67,14 @@ impl ClientServices {
     /// The services of a node that may not run yet. Long streams end once `closing` is cancelled.
     pub(super) fn new(
         readiness: Arc<Readiness>,
+        groups: Arc<Groups>,
         auth: Arc<Auth>,
         http: HttpConfig,
         closing: CancellationToken,
     ) -> ClientServices {
         ClientServices {
             readiness,
+            groups,
             auth,
             http,
             closing,
@@ -90,10 +94,17 @@ impl ClientServices {
                 let context = Arc::new(context.at_listener(listener));
                 let log = LogService { context: Arc::clone(&context), ..node.clone() };
                 let metadata = Arc::new(Metadata::new(Arc::clone(&context)));
-                let broker = Broker::new(context, Arc::clone(&metadata), self.closing.clone());
+                let context = CoordinatorContext::new(context, Arc::clone(&self.groups));
+                let broker =
+                    Broker::new(Arc::clone(&context), Arc::clone(&metadata), self.closing.clone());
                 Listener {
                     broker,
-                    services: Arc::new(Services::new(log, metadata, Arc::clone(&diagnostics))),
+                    services: Arc::new(Services::new(
+                        log,
+                        context,
+                        metadata,
+                        Arc::clone(&diagnostics),
+                    )),
                 }
             };
             (0..context.config().clients.len()).map(of_listener).collect()

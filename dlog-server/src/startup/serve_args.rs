@@ -25,11 +25,11 @@ use dlog_format::schemas::settings::RegistryArgs;
 use dlog_format::units;
 use dlog_http::settings::{HttpConfig, HttpMode, Origins};
 use dlog_metrics::process;
-use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::{
+use dlog_node_runtime::base::certificates::Certificates;
+use dlog_node_runtime::base::config::{
     DISK_STALL, EXPIRY_CHECK_INTERVAL, KAFKA_MEMBERS, MemberTimes, NodeConfig, SHARDS_SETTING_MAX,
 };
-use dlog_node::base::user_rules::UserRules;
+use dlog_node_runtime::base::user_rules::UserRules;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_storage::StallBounds;
 use file::Sources;
@@ -211,7 +211,7 @@ impl ServeArgs {
             .context("--data-dir is missing: specify the directory for this node's data")?;
         let certificates = self.certificates(&data_dir, &name)?;
         let Network { clients, peer_listen, peer_advertise, ops_listen, initial_cluster, join } =
-            Network::of(&self, certificates.as_ref())?;
+            Network::from_args(&self, certificates.as_ref())?;
         let memory = self.budget();
         let shards = self.shards_in(&data_dir);
         let config = NodeConfig {
@@ -243,7 +243,7 @@ impl ServeArgs {
                 self.transaction_timeout_max,
                 units::duration,
             )?
-            .unwrap_or(dlog_node::base::config::TRANSACTION_TIMEOUT_MAX),
+            .unwrap_or(dlog_node_runtime::base::config::TRANSACTION_TIMEOUT_MAX),
             expiry_check_interval: parsed(
                 "--expiry-check-interval",
                 self.expiry_check_interval,

@@ -4,9 +4,10 @@ use crate::startup::{dev_directory, listeners, ops};
 use dlog_http::settings::{HttpConfig, HttpMode};
 use dlog_metrics::Metrics;
 use dlog_node::api::Readiness;
-use dlog_node::base::config::{ClientListener, NodeConfig};
-use dlog_node::base::listen_on::ListenOn;
 use dlog_node::lifecycle::{Node, Starting};
+use dlog_node_coordinator::Groups;
+use dlog_node_runtime::base::config::{ClientListener, NodeConfig};
+use dlog_node_runtime::base::listen_on::ListenOn;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -61,7 +62,9 @@ impl Server {
             )?;
         }
         let (shutdown, closing) = watch::channel(false);
-        let (mut listeners, peers) = open_ports(&mut starting, http, &closing).await?;
+        let groups = Arc::<Groups>::default();
+        let (mut listeners, peers) =
+            open_ports(&mut starting, Arc::clone(&groups), http, &closing).await?;
         if is_dev {
             dev_directory::mark(&starting.config)?;
         }
@@ -71,11 +74,12 @@ impl Server {
             listeners.push(tokio::spawn(listeners::serve_peers(
                 peers,
                 api,
+                Arc::clone(&groups),
                 limiter,
                 until(closing),
             )))
         };
-        let node = starting.run(serve_peers).await?;
+        let node = starting.run(groups.clone(), serve_peers).await?;
         if !is_dev {
             dev_directory::unmark(&node.context().config().data_dir);
         }
@@ -119,6 +123,7 @@ impl Server {
 /// sockets for other nodes. Afterwards the advertised addresses have the real ports.
 async fn open_ports(
     starting: &mut Starting,
+    groups: Arc<Groups>,
     http: HttpConfig,
     shutdown: &watch::Receiver<bool>,
 ) -> anyhow::Result<(Vec<Listener>, Vec<TcpListener>)> {
@@ -154,8 +159,15 @@ async fn open_ports(
     let readiness = Arc::clone(readiness);
     let auth = Arc::clone(auth);
     let closing = || until(shutdown.clone());
-    let mut listeners =
-        vec![tokio::spawn(listeners::serve(clients, readiness, http, limiter, auth, closing()))];
+    let mut listeners = vec![tokio::spawn(listeners::serve(
+        clients,
+        readiness,
+        groups,
+        http,
+        limiter,
+        auth,
+        closing(),
+    ))];
     if let Some(ops) = ops {
         let connections = config.handles()?.operators;
         listeners.push(tokio::spawn(ops::serve(

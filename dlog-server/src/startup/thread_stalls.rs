@@ -5,7 +5,7 @@
 
 use dlog_metrics::Stall;
 use dlog_node::api::NodeContext;
-use dlog_node::base::clock::wall_clock;
+use dlog_node_runtime::base::clock::wall_clock;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

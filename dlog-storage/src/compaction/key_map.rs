@@ -16,7 +16,7 @@ pub(super) struct KeyHash {
 
 impl KeyHash {
     /// The salt keeps a producer from choosing keys that all land in one place.
-    pub fn of(salt: u64, key: &[u8]) -> KeyHash {
+    pub fn salted(salt: u64, key: &[u8]) -> KeyHash {
         let digest = Sha256::new().chain_update(salt.to_le_bytes()).chain_update(key).finalize();
         let word =
             |at: usize| u64::from_le_bytes(digest[at..at + 8].try_into().expect("eight bytes"));

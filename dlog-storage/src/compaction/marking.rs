@@ -127,7 +127,7 @@ impl Marking {
         let split = SplitBatch::parse(&batch.bytes);
         self.count(batch, split.as_ref());
         for record in split.iter().flat_map(SplitBatch::records) {
-            let Some(key) = record.key.map(|key| KeyHash::of(self.salt, key)) else { continue };
+            let Some(key) = record.key.map(|key| KeyHash::salted(self.salt, key)) else { continue };
             if !self.hashes.contains(&key.high) {
                 continue;
             }

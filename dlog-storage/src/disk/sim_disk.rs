@@ -19,7 +19,7 @@ mod state;
 mod unsynced;
 
 use inode::Inode;
-use state::{Node, State, parent, power_is_out};
+use state::{DiskContents, Node, parent, power_is_out};
 pub use unsynced::Unsynced;
 
 /// The unit of a power loss: a sector has either its old or its new content.
@@ -86,12 +86,12 @@ pub struct SimDiskStats {
 /// A disk in memory. Clones share it.
 #[derive(Clone)]
 pub struct SimDisk {
-    shared: Arc<Mutex<State>>,
+    shared: Arc<Mutex<DiskContents>>,
 }
 
 /// An open file of a [`SimDisk`]. After a crash every call on it fails.
 pub struct SimFile {
-    shared: Arc<Mutex<State>>,
+    shared: Arc<Mutex<DiskContents>>,
     inode: u64,
     epoch: u64,
 }
@@ -99,7 +99,7 @@ pub struct SimFile {
 impl SimDisk {
     /// An empty disk.
     pub fn new(options: SimDiskOptions) -> SimDisk {
-        SimDisk { shared: Arc::new(Mutex::new(State::new(options))) }
+        SimDisk { shared: Arc::new(Mutex::new(DiskContents::new(options))) }
     }
 
     /// An empty disk with this seed and default options.
@@ -209,12 +209,12 @@ impl SimDisk {
         let state = self.lock();
         let options = SimDiskOptions { seed, ..state.options };
         let inodes = state.inodes.iter().map(|(number, inode)| (*number, inode.copy()));
-        let copied = State {
+        let copied = DiskContents {
             inodes: inodes.collect(),
             next_inode: state.next_inode,
             names: state.names.clone(),
             durable_names: state.names.clone(),
-            ..State::new(options)
+            ..DiskContents::new(options)
         };
         SimDisk { shared: Arc::new(Mutex::new(copied)) }
     }
@@ -234,18 +234,18 @@ impl SimDisk {
         state.names.iter().map(|(name, node)| (name.clone(), size(node))).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DiskContents> {
         lock(&self.shared)
     }
 
-    fn handle(&self, state: &mut State, inode: u64) -> SimFile {
+    fn handle(&self, state: &mut DiskContents, inode: u64) -> SimFile {
         state.inodes.get_mut(&inode).expect("a name has its inode").handles += 1;
         SimFile { shared: Arc::clone(&self.shared), inode, epoch: state.epoch }
     }
 }
 
 /// Locks the state, also after a panic in another thread.
-fn lock(shared: &Mutex<State>) -> MutexGuard<'_, State> {
+fn lock(shared: &Mutex<DiskContents>) -> MutexGuard<'_, DiskContents> {
     shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
@@ -385,7 +385,7 @@ impl Disk for SimDisk {
 }
 
 impl SimFile {
-    fn state(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn state(&self) -> io::Result<MutexGuard<'_, DiskContents>> {
         let state = lock(&self.shared);
         state.check_power()?;
         if state.epoch != self.epoch {
@@ -395,12 +395,12 @@ impl SimFile {
     }
 }
 
-fn inode(state: &mut State, number: u64) -> &mut Inode {
+fn inode(state: &mut DiskContents, number: u64) -> &mut Inode {
     state.inodes.get_mut(&number).expect("a handle keeps its inode")
 }
 
 /// The bytes that a read finds: fewer than `bytes` only at the end of the file.
-fn found(state: &mut State, number: u64, bytes: usize, position: u64) -> io::Result<&[u8]> {
+fn found(state: &mut DiskContents, number: u64, bytes: usize, position: u64) -> io::Result<&[u8]> {
     state.stats.reads += 1;
     state.stats.read_bytes += bytes as u64;
     let is_hit = |at| (position..position + bytes as u64).contains(&at);
@@ -414,7 +414,7 @@ fn found(state: &mut State, number: u64, bytes: usize, position: u64) -> io::Res
 }
 
 /// The injected error for the current write, if there is one.
-fn injected_write_error(state: &mut State) -> Option<ErrorKind> {
+fn injected_write_error(state: &mut DiskContents) -> Option<ErrorKind> {
     let (count, kind) = state.failing_writes?;
     state.failing_writes = (count > 1).then_some((count - 1, kind));
     (count > 0).then_some(kind)

@@ -6,7 +6,7 @@
 //! told from a torn one. What no start can notice is left out: see [`is_hidden`].
 
 use super::scripts::{self, IDENTITY, OTHER, Player, Step, open};
-use super::{Extent, Found, disk, spread};
+use super::{Extent, Finding, disk, spread};
 use crate::disk::sim_disk::{LoseUnsynced, SimDisk};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
@@ -243,7 +243,7 @@ fn is_hidden(stopped: &Stopped, path: &str, how: &How) -> bool {
 }
 
 /// All faults after some of the steps; how many were tried, and how many told.
-pub(super) fn faults(name: &str, steps: &[Step], extent: Extent) -> Result<(u64, u64), Found> {
+pub(super) fn faults(name: &str, steps: &[Step], extent: Extent) -> Result<(u64, u64), Finding> {
     let (mut tried, mut told) = (0, 0);
     for (stop, done) in spread(steps.len() as u64, extent.stops).enumerate() {
         let stopped = Stopped::after(&steps[..done as usize]);
@@ -262,7 +262,7 @@ pub(super) fn faults(name: &str, steps: &[Step], extent: Extent) -> Result<(u64,
                         .map(|second| first || second)
                         .map_err(|what| format!("at the next start: {what}"))
                 });
-                let what = |what| Found {
+                let what = |what| Finding {
                     cuts: stop as u64 + 1,
                     disks: tried,
                     what: format!("{name}, after {done} steps, {path} {how:?}: {what}"),

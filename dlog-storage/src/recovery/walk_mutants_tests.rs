@@ -3,7 +3,7 @@
 
 use super::faults::faults;
 use super::scripts::{self, Step};
-use super::{Extent, Found, Walk, Walked};
+use super::{Extent, Finding, Walk, Walked};
 use dlog_core::mutants::{self, Mutant};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -20,7 +20,7 @@ enum By {
 
 type Sequence = (&'static str, fn() -> Vec<Step>);
 
-fn looked_at(by: By, (name, steps): Sequence) -> Result<u64, Found> {
+fn looked_at(by: By, (name, steps): Sequence) -> Result<u64, Finding> {
     let steps = steps();
     // A file is missed only between two of a few steps.
     let extent = Extent { stops: u64::MAX, ..Extent::SHORT };
@@ -39,7 +39,7 @@ fn is_found(mutant: Mutant, by: By, sequence: Sequence, within: u64) {
     mutants::choose(Some(mutant));
     let found = catch_unwind(AssertUnwindSafe(|| looked_at(by, sequence)));
     mutants::choose(None);
-    let Found { cuts, disks, what } = match found {
+    let Finding { cuts, disks, what } = match found {
         Ok(Ok(disks)) => {
             panic!("{} is not found by {by:?} of {} on {disks} disks", mutant.name(), sequence.0)
         }

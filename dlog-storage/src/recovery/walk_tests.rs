@@ -229,7 +229,7 @@ fn tidy_is_kept(disk: &SimDisk, store: &ShardStore<SimDisk>) -> Result<(), Strin
 
 /// Where a walk found something wrong.
 #[derive(Debug)]
-struct Found {
+struct Finding {
     /// Cut points, failed syncs or stops until then, ...
     cuts: u64,
     /// ... and disks looked at.
@@ -263,7 +263,13 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn found(&self, at: &str, left: &dyn std::fmt::Debug, player: &Player, what: String) -> Found {
+    fn found(
+        &self,
+        at: &str,
+        left: &dyn std::fmt::Debug,
+        player: &Player,
+        what: String,
+    ) -> Finding {
         let step = match self.steps.get(player.done) {
             Some(step) => format!("{step:?}"),
             None => "the end".to_string(),
@@ -271,11 +277,11 @@ impl Walk<'_> {
         let step = step.chars().take(300).collect::<String>();
         let (name, done) = (self.name, player.done);
         let what = format!("{name}: {at}, in step {done} ({step}), left {left:?}: {what}");
-        Found { cuts: self.walked.cuts, disks: self.walked.disks, what }
+        Finding { cuts: self.walked.cuts, disks: self.walked.disks, what }
     }
 
     /// How many calls change something, and how many syncs of files there are.
-    fn whole(&self) -> Result<(u64, u64), Found> {
+    fn whole(&self) -> Result<(u64, u64), Finding> {
         let mut player = Player::new(disk());
         let played = player.play(self.steps);
         played.map_err(|error| self.found("played whole", &"all", &player, error.to_string()))?;
@@ -284,7 +290,7 @@ impl Walk<'_> {
     }
 
     /// The power goes at each cut point.
-    fn power(&mut self) -> Result<(), Found> {
+    fn power(&mut self) -> Result<(), Finding> {
         let (changes, _) = self.whole()?;
         for (number, cut) in spread(changes, self.extent.cuts).enumerate() {
             let mut player = Player::new(disk());
@@ -318,7 +324,7 @@ impl Walk<'_> {
     }
 
     /// The start after it is cut short at each of its cut points too.
-    fn recovery(&mut self, player: &Player, cut: u64, left: &Left) -> Result<(), Found> {
+    fn recovery(&mut self, player: &Player, cut: u64, left: &Left) -> Result<(), Finding> {
         let owed = Owed::by(player);
         let whole = left.apply(&player.disk);
         let opened = open(&whole, IDENTITY).map(drop);
@@ -345,7 +351,7 @@ impl Walk<'_> {
 
     /// Each sync of a file fails, the process ends, the next start reads what only the cache has,
     /// and then the power goes.
-    fn syncs(&mut self) -> Result<(), Found> {
+    fn syncs(&mut self) -> Result<(), Finding> {
         let (_, syncs) = self.whole()?;
         for sync in spread(syncs, self.extent.cuts) {
             let mut player = Player::new(disk());
@@ -372,7 +378,7 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn all(&mut self) -> Result<(), Found> {
+    fn all(&mut self) -> Result<(), Finding> {
         self.power()?;
         self.syncs()
     }

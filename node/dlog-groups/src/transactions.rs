@@ -15,8 +15,8 @@ mod stored;
 
 pub use holds::{HOLD_MAX, Scope};
 pub use request::{
-    Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Request, State, Target,
-    TransactionError,
+    Answer, Described, GROUPS_MAX, PARTITIONS_MAX, Protocol, Request, Target, TransactionError,
+    TransactionState,
 };
 pub use stored::{IDLE_KEPT, busy, expired, idle};
 

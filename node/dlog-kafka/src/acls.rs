@@ -4,7 +4,7 @@
 use super::Broker;
 use super::errors::KafkaError;
 use dlog_node::api::security::change::change;
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{EVERY_USER, Grant, Operation, Resource};
 use kafka_protocol::ResponseError;

@@ -5,6 +5,7 @@ use super::request::Fault;
 use dlog_core::MonotonicTime;
 use dlog_groups::transactions::TransactionError;
 use dlog_node::api::NodeContext;
+use dlog_node_coordinator::CoordinatorContext;
 use kafka_protocol::messages::ApiKey;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,13 +49,13 @@ impl Age {
     /// connects again when it finds the connection closed.
     pub async fn wait_idle(
         &self,
-        context: impl FnOnce() -> Option<Arc<NodeContext>>,
+        context: impl FnOnce() -> Option<Arc<CoordinatorContext>>,
         length: impl Future<Output = Result<u32, Fault>>,
     ) -> Result<u32, Fault> {
         let context = self.repeats_no_request.load(Ordering::Relaxed).then(context).flatten();
         let Some(context) = context else { return length.await };
         let outlived = async {
-            context.coordinator_takes_over(self.accepted(&context)).await;
+            context.coordinator_takes_over(self.accepted(context.node())).await;
             tokio::time::sleep(IDLE_BEFORE_CLOSE).await;
         };
         tokio::select! {

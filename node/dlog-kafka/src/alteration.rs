@@ -8,7 +8,7 @@ use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::inherited::INHERIT;
 use dlog_node::api::admin;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{AlterDefaultsRequest, AlterTopicRequest};
 use dlog_replication::command::SetTopicDefaults;

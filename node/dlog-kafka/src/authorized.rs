@@ -1,10 +1,10 @@
 //! The authorized operations of a resource: what the caller may do with it, as a set of bits.
 
 use super::Broker;
-use dlog_node::auth::Operation::{
+use dlog_node_runtime::auth::Operation::{
     Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read, Write,
 };
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 
 /// Kafka's operation for requests between brokers. No grant names it, so only admins have it.
 const CLUSTER_ACTION: i32 = 9;

@@ -16,7 +16,7 @@ use dlog_metrics::kafka::{Connected, Program};
 use dlog_net::incoming::ConnectionInfo;
 use dlog_net::limiter::ConnectionSlot;
 use dlog_node::api::Audience;
-use dlog_node::base::polling::when_woken;
+use dlog_node_runtime::base::polling::when_woken;
 use dlog_protocol::wire::Wire;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use std::convert::Infallible;
@@ -206,9 +206,7 @@ impl Connection {
             Some(length) => u32::from_be_bytes(length),
             None => {
                 let length = framing::read_length(&mut self.stream, closing);
-                self.age
-                    .wait_idle(|| broker().map(|broker| Arc::clone(broker.context())), length)
-                    .await?
+                self.age.wait_idle(|| broker().map(|broker| broker.coordinators), length).await?
             }
         };
         let running = broker();

@@ -7,7 +7,7 @@ use super::topic_list::{each_once, node_set, refused};
 use dlog_core::TopicName;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_node::api::admin::add_partitions::{NewPartitions, add_to_all};
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{AddPartitionsRequest, AddPartitionsResponse};
 use kafka_protocol::ResponseError;

@@ -6,7 +6,7 @@ use super::{Broker, configs, topic_ids};
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason};
 use dlog_core::limits::{PARTITIONS_PER_TOPIC_MAX, REPLICAS_PER_PARTITION_MAX};
 use dlog_node::api::admin::create::{Created, NewTopic, create_all};
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::v1::CreateTopicRequest;
 use dlog_replication::Catalogue;
 use dlog_replication::command::NodeSet;

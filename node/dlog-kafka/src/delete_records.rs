@@ -3,7 +3,7 @@
 use super::Broker;
 use dlog_core::Offset;
 use dlog_node::api::admin::trim::{self, Trimming};
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::DeleteRecordsPartition;
 use kafka_protocol::messages::delete_records_response::{

@@ -6,7 +6,7 @@ use super::request::Fault;
 use super::{Broker, errors, group_configs, metadata};
 use dlog_core::PartitionIndex;
 use dlog_core::recovery_gaps::CONFIG_PREFIX;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{

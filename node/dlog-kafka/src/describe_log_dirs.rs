@@ -2,7 +2,7 @@
 
 use super::Broker;
 use dlog_metrics::process;
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use kafka_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,

@@ -3,7 +3,7 @@
 
 use super::Broker;
 use dlog_node::api::read::PartitionReader;
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_producers_response::{

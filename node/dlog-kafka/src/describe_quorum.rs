@@ -5,8 +5,8 @@ use super::metadata::{broker_id, host_and_port};
 use super::{Broker, errors};
 use dlog_core::LogIndex;
 use dlog_node::api::cluster::quorum::{Member, Quorum, quorum};
-use dlog_node::auth::Permission;
-use dlog_node::base::clock::wall_clock;
+use dlog_node_runtime::auth::Permission;
+use dlog_node_runtime::base::clock::wall_clock;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,

@@ -3,7 +3,7 @@
 
 use super::request::Fault;
 use super::{Broker, authorized, metadata};
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;

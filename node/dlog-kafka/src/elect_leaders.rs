@@ -9,7 +9,7 @@ use super::request::Fault;
 use dlog_core::{LogId, NodeId};
 use dlog_node::api::admin::leaders;
 use dlog_node::api::cluster::in_sync::PartitionState;
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
 use kafka_protocol::ResponseError;

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use collect::collect;
 use dlog_core::NodeId;
 use dlog_memory::Reservation;
-use dlog_node::auth::Direction;
+use dlog_node_runtime::auth::Direction;
 use dlog_protocol::Isolation;
 use kafka_protocol::messages::fetch_response::NodeEndpoint;
 use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse};

@@ -90,7 +90,7 @@ pub fn write(
     out.tags(
         Vec::from_iter((!leaders.is_empty()).then(|| (0, endpoints(version, leaders)))).as_slice(),
     );
-    EncodedResponse::of(out.parts, out.open)
+    EncodedResponse::from_parts(out.parts, out.open)
 }
 
 fn endpoints(version: i16, nodes: &[NodeEndpoint]) -> Bytes {

@@ -5,7 +5,7 @@ use super::request::{EncodedResponse, Fault};
 use bytes::{Buf, Bytes};
 use dlog_core::limits;
 use dlog_memory::{Arriving, Reservation};
-use dlog_node::auth::{Caller, Direction};
+use dlog_node_runtime::auth::{Caller, Direction};
 use kafka_protocol::messages::ApiKey;
 use std::io::{self, IoSlice};
 use std::time::Duration;

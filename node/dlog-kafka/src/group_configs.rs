@@ -12,7 +12,7 @@ use dlog_core::queue::settings::{self, Settings};
 use dlog_core::queue::settings::{Setting, Values};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_node::api::admin::group_session;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::v1::{ConfigureQueueRequest, QueueMode};
 use kafka_protocol::ResponseError;
 use std::collections::BTreeSet;
@@ -42,7 +42,7 @@ pub async fn describe(broker: &Broker, group: &str) -> Option<Vec<Config>> {
     let default = context.config().kafka_members.session_timeout.as_millis().to_string();
     let session = Config {
         name: SESSION,
-        value: group_session::of(context, group).as_millis().to_string(),
+        value: group_session::timeout(context, group).as_millis().to_string(),
         source: if context.catalogue().group_session(group).is_some() {
             Source::Group
         } else {

@@ -14,8 +14,8 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_groups::{Answer, GroupError};
 use dlog_memory::ELEMENT_BYTES;
-use dlog_node::api::groups::add_classic_format;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::add_classic_format;
+use dlog_node_runtime::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
 

@@ -3,7 +3,7 @@
 
 use super::{Broker, errors};
 use dlog_core::{Offset, Term};
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
 use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,

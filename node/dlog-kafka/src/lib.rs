@@ -71,10 +71,11 @@ use dlog_core::ErrorCode;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, Term};
 use dlog_node::api::cluster::metadata::Metadata;
-use dlog_node::api::groups::GroupApi;
-use dlog_node::api::queues::QueueApi;
 use dlog_node::api::{NodeContext, ReplicaHandle, lookup};
-use dlog_node::auth::{Caller, Direction, Operation, Permission};
+use dlog_node_coordinator::CoordinatorContext;
+use dlog_node_coordinator::api::groups::GroupApi;
+use dlog_node_coordinator::api::queues::QueueApi;
+use dlog_node_runtime::auth::{Caller, Direction, Operation, Permission};
 use dlog_protocol::TopicRef;
 use errors::KafkaError;
 use kafka_protocol::ResponseError;
@@ -87,7 +88,7 @@ use tokio_util::sync::CancellationToken;
 /// Answers the requests of Kafka clients on a running node. Clones share all state.
 #[derive(Clone)]
 pub struct Broker {
-    context: Arc<NodeContext>,
+    coordinators: Arc<CoordinatorContext>,
     /// Cancelled when the listener closes, so that waiting requests end.
     closing: CancellationToken,
     metadata: Arc<Metadata>,
@@ -106,14 +107,15 @@ pub struct Broker {
 impl Broker {
     /// Creates the broker of one listener.
     pub fn new(
-        context: Arc<NodeContext>,
+        coordinators: Arc<CoordinatorContext>,
         metadata: Arc<Metadata>,
         closing: CancellationToken,
     ) -> Broker {
+        let context = coordinators.node();
         let budget = Budget::new(context.memory().requests.reservation());
         let age = Arc::new(Age::new(Instant::now()));
         let queues = QueueApi::new(GroupApi::for_clients(
-            Arc::clone(&context),
+            Arc::clone(&coordinators),
             Arc::clone(&metadata),
             closing.clone(),
         ));
@@ -121,7 +123,7 @@ impl Broker {
         Broker {
             paced: None,
             caller: Caller::anonymous(context.auth()),
-            context,
+            coordinators,
             closing,
             metadata,
             queues,
@@ -132,7 +134,7 @@ impl Broker {
     }
 
     fn context(&self) -> &Arc<NodeContext> {
-        &self.context
+        self.coordinators.node()
     }
 
     /// Returns this node's replica of a partition and its term, if it leads and the caller may do

@@ -6,7 +6,7 @@ use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, Term, TimestampMs};
 use dlog_node::api::read::{PartitionReader, TimeQuery};
 use dlog_node::api::{EndAsked, ReplicaHandle, each_partition};
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use dlog_protocol::Isolation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::list_offsets_request::ListOffsetsPartition;

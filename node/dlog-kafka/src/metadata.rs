@@ -9,7 +9,7 @@ use dlog_core::error::ErrorCode;
 use dlog_core::{LogId, NodeId, PartitionIndex, TopicName};
 use dlog_node::api::NodeContext;
 use dlog_node::api::cluster::in_sync::Replication;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};

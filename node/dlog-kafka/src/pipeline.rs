@@ -75,7 +75,8 @@ impl Pipeline<'_> {
             slot.send(InFlight { request, admitted, memory });
             slot = queue.reserve().await.map_err(ended)?;
             let length = framing::read_length(&mut stream, self.closing);
-            let length = self.age.wait_idle(|| Some(Arc::clone(context)), length).await?;
+            let length =
+                self.age.wait_idle(|| Some(Arc::clone(&self.broker.coordinators)), length).await?;
             let memory = context.memory().requests.reservation();
             next =
                 framing::read_request(&mut stream, length, Some(&self.broker.caller), true, memory)

@@ -18,7 +18,7 @@ use dlog_node::api::append::{
 };
 use dlog_node::api::first_batches::awaits_first_batch;
 use dlog_node::api::successor;
-use dlog_node::auth::{Direction, Operation};
+use dlog_node_runtime::auth::{Direction, Operation};
 use dlog_protocol::{Acks, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_response::{

@@ -4,7 +4,7 @@
 
 use super::errors::KafkaError;
 use super::{Broker, acls};
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use dlog_protocol::v1::{self, ChangeAccessRequest};
 use dlog_replication::access::{EVERY_USER, Quota};
 use kafka_protocol::ResponseError;

@@ -8,7 +8,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{NodeId, text};
 use dlog_node::api::admin::reassign::{Reassignment, reassign};
 use dlog_node::api::cluster::in_sync::replica_nodes;
-use dlog_node::auth::Permission;
+use dlog_node_runtime::auth::Permission;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::PartitionInfo;
 use kafka_protocol::ResponseError;

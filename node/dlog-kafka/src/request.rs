@@ -268,9 +268,9 @@ impl EncodedResponse {
     /// An answer of one part, whose first four bytes are reserved for the length.
     ///
     /// # Errors
-    /// As [`EncodedResponse::of`].
+    /// As [`EncodedResponse::from_parts`].
     pub fn whole(bytes: BytesMut) -> Result<EncodedResponse, Fault> {
-        EncodedResponse::of(VecDeque::new(), bytes)
+        EncodedResponse::from_parts(VecDeque::new(), bytes)
     }
 
     /// The bytes of all parts.
@@ -283,7 +283,10 @@ impl EncodedResponse {
     ///
     /// # Errors
     /// If the length doesn't fit into them.
-    pub fn of(mut parts: VecDeque<Bytes>, mut last: BytesMut) -> Result<EncodedResponse, Fault> {
+    pub fn from_parts(
+        mut parts: VecDeque<Bytes>,
+        mut last: BytesMut,
+    ) -> Result<EncodedResponse, Fault> {
         let length = parts.iter().map(Bytes::len).sum::<usize>() + last.len() - 4;
         let length =
             i32::try_from(length).map_err(|_| Fault::answer_too_large(length))?.to_be_bytes();

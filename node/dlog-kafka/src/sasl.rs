@@ -9,8 +9,8 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::limits::LOGIN_REFUSAL_DELAY;
 use dlog_net::incoming::ConnectionInfo;
 use dlog_node::api::NodeContext;
-use dlog_node::auth::{Auth, Caller};
-use dlog_node::base::config::WithoutTls;
+use dlog_node_runtime::auth::{Auth, Caller};
+use dlog_node_runtime::base::config::WithoutTls;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,

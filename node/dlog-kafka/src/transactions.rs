@@ -8,8 +8,8 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::transaction::ProducerEpoch;
 use dlog_core::{MonotonicTime, ProducerId};
 use dlog_groups::transactions::{self, Answer, TransactionError};
-use dlog_node::api;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api;
+use dlog_node_runtime::auth::{Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{self, ApiKey};
 
@@ -27,7 +27,8 @@ pub struct Call<'a> {
 impl Call<'_> {
     /// Sends a request to the id's coordinator, if the caller may.
     async fn ask(&self, request: transactions::Request) -> Result<Answer, ResponseError> {
-        match api::transactions::ask(self.broker.context(), &self.broker.caller, request).await {
+        match api::transactions::ask(&self.broker.coordinators, &self.broker.caller, request).await
+        {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => {
                 self.broker.age.note(&error);

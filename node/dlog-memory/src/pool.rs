@@ -25,7 +25,7 @@ const SHORT_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 /// a time may exceed the limit. It can always finish, and the oldest waiter is next.
 #[derive(Clone, Debug)]
 pub struct Pool {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<Accounts>>,
     pub(super) deadlines: Deadlines,
 }
 
@@ -53,7 +53,7 @@ struct Waiter {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+pub(super) struct Accounts {
     limit: usize,
     used: [usize; OVERDRAFT + 1],
     /// By the age of their reservations, oldest first.
@@ -70,7 +70,7 @@ impl Pool {
     }
 
     pub fn with_deadlines(limit: usize, deadlines: Deadlines) -> Pool {
-        Pool { state: Arc::new(Mutex::new(State { limit, ..State::default() })), deadlines }
+        Pool { state: Arc::new(Mutex::new(Accounts { limit, ..Accounts::default() })), deadlines }
     }
 
     /// A new reservation of no bytes.
@@ -96,7 +96,7 @@ impl Pool {
         self.lock().waiters.len()
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Accounts> {
         self.state.lock().expect("no holder panics")
     }
 }
@@ -109,7 +109,7 @@ impl Wanted {
     }
 }
 
-impl State {
+impl Accounts {
     /// The bytes that a reservation which holds `held` could have in a lane.
     fn available(&self, lane: usize, held: Held) -> usize {
         let others = self.used[lane] - if held.lane == lane { held.bytes } else { 0 };
@@ -165,7 +165,7 @@ impl State {
         self.waiters = waiters;
     }
 
-    /// Adds a waiter. The pool keeps `held` up to date until [`State::dequeue`].
+    /// Adds a waiter. The pool keeps `held` up to date until [`Accounts::dequeue`].
     pub(super) fn enqueue(
         &mut self,
         age: u64,

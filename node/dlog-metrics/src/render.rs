@@ -55,6 +55,30 @@ pub struct Sample {
     pub value: Value,
 }
 
+/// The samples so far.
+#[derive(Default)]
+pub struct Samples(pub Vec<Sample>);
+
+impl Samples {
+    pub fn add(&mut self, family: Family, labels: Labels, value: Value) {
+        self.0.push(Sample { family, labels, value });
+    }
+
+    pub fn whole(&mut self, family: Family, value: u64) {
+        self.add(family, Vec::new(), Value::Whole(value));
+    }
+
+    pub fn labelled(
+        &mut self,
+        family: Family,
+        label: &'static str,
+        text: impl Into<String>,
+        value: u64,
+    ) {
+        self.add(family, vec![(label, text.into())], Value::Whole(value));
+    }
+}
+
 /// The page. Families without samples keep their description, so that a query finds the name.
 pub fn render(samples: Vec<Sample>, format: Format) -> String {
     let mut registry = Registry::default();

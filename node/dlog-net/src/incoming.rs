@@ -10,7 +10,7 @@ use super::pacing::Pacing;
 use dlog_core::limits;
 use dlog_metrics::connections::RejectReason;
 use dlog_node::api::append::InFlight;
-use dlog_node::auth::{Auth, Transport};
+use dlog_node_runtime::auth::{Auth, Transport};
 use dlog_protocol::tls::{self, Callers};
 use dlog_protocol::wire::Wire;
 use std::io;

@@ -8,35 +8,33 @@ mod formation;
 
 use crate::api::metrics_page::Page;
 use crate::api::peers::{Formed, Greeter, PeerApi};
-use crate::api::queues::monitor;
-use crate::api::transactions::courier;
-use crate::auth::Auth;
-use crate::base::clock::Clock;
-use crate::base::config::NodeConfig;
-use crate::base::{handles, journal_dir};
 use crate::cluster::cleaner::CleanerThread;
 use crate::cluster::readiness::{Readiness, Running};
 use crate::cluster::reconciler::Reconciler;
 use crate::cluster::{
-    ages, auth_rules, clocks, compare, confirmations, indexing, joining, lag, leaders, leadership,
+    ages, auth_rules, clocks, compare, confirmations, indexing, joining, leaders, leadership,
     links, lost_nodes, migration, planner, registration, removed_files, sampling, tier_watch,
-    tiering, timers, tokens, transactions, upgrade, voters,
+    tiering, timers, tokens, upgrade, voters,
 };
-use crate::peer::address_book::AddressBook;
-use crate::peer::arrivals::Arrivals;
-use crate::peer::hello::HelloCheck;
-use crate::peer::introduction::Introduction;
-use crate::peer::outgoing::Outgoing;
-use crate::peer::pool::PeerPool;
-use crate::shard::inbox::{Inbox, ShardMessage};
-use crate::shard::outbox::{Outboxes, Priority};
 use crate::state::context::NodeContext;
+use crate::state::coordinators::Coordinators;
 use crate::state::group_zero::GroupZero;
-use crate::state::groups::Groups;
 use crate::state::ids::Ids;
 use anyhow::Context;
 use dlog_core::NodeId;
 use dlog_metrics::Metrics;
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::clock::Clock;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::{handles, journal_dir};
+use dlog_node_runtime::peer::address_book::AddressBook;
+use dlog_node_runtime::peer::arrivals::Arrivals;
+use dlog_node_runtime::peer::hello::HelloCheck;
+use dlog_node_runtime::peer::introduction::Introduction;
+use dlog_node_runtime::peer::outgoing::Outgoing;
+use dlog_node_runtime::peer::pool::PeerPool;
+use dlog_node_runtime::shard::inbox::{Inbox, ShardMessage};
+use dlog_node_runtime::shard::outbox::{Outboxes, Priority};
 use dlog_replication::{Catalogue, PeerTable};
 use dlog_storage::directory::boots;
 use dlog_storage::{DirectoryLock, Identity, OsDisk};
@@ -88,7 +86,7 @@ impl Starting {
     /// Why the node can't start, and what to do.
     pub fn new(config: NodeConfig, metrics: Metrics) -> anyhow::Result<Starting> {
         config.validate()?;
-        crate::base::limits::warn_if_limited(config.memory);
+        dlog_node_runtime::base::limits::warn_if_limited(config.memory);
         let lock = prepare(&config)?;
         let auth =
             Auth::new(config.certificates.clone(), config.oidc.clone(), config.user_rules.clone());
@@ -120,8 +118,12 @@ impl Starting {
     ///
     /// # Errors
     /// Why the node can't start, and what to do. Some reasons are a
-    /// [`StartError`](crate::base::errors::StartError).
-    pub async fn run(self, serve_peers: impl FnOnce(PeerApi)) -> anyhow::Result<Node> {
+    /// [`StartError`](dlog_node_runtime::base::errors::StartError).
+    pub async fn run(
+        self,
+        coordinators: Arc<dyn Coordinators>,
+        serve_peers: impl FnOnce(PeerApi),
+    ) -> anyhow::Result<Node> {
         let Starting { config, metrics, readiness, auth, clock, lock } = self;
         let (disk, formation) = open_disk(&config)?;
         let formed = Arc::new(OnceLock::new());
@@ -136,7 +138,7 @@ impl Starting {
             outboxes,
             catalogue,
             applied,
-            coordinators,
+            coordinators: coordinator_states,
             confirmed,
             local,
             threads,
@@ -179,7 +181,8 @@ impl Starting {
             lost_nodes: Arc::default(),
             rack_read_at: Arc::default(),
             ids: Arc::new(Ids::new(identity.node, disk.clone(), clock)),
-            groups: Arc::new(Groups::new(coordinators)),
+            coordinator_states,
+            coordinators,
             metrics,
             shared_snapshot: Arc::default(),
             grouped_log: Arc::default(),
@@ -198,11 +201,11 @@ impl Starting {
             threads.synced(),
         ));
         let meet = Arc::new(meet_peers(&context, &book, &hello, &outboxes));
-        let _ = formed.set(Formed::new(
-            Arc::clone(&context),
-            Arc::clone(&hello),
-            greeter(&book, &meet),
-        ));
+        let _ = formed.set(Formed {
+            context: Arc::clone(&context),
+            hello: Arc::clone(&hello),
+            greet: greeter(&book, &meet),
+        });
         book.nodes().into_iter().for_each(|node| meet(node));
         let introduced = introduce(&context, &book, &hello, &registered);
         let reconciler = Reconciler {
@@ -224,6 +227,7 @@ impl Starting {
             tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
         tasks.extend(background_tasks(&context));
+        tasks.extend(Arc::clone(&context.coordinators).start(&context));
         readiness.set_running(Running {
             context: Arc::clone(&context),
             outboxes: Arc::clone(&outboxes),
@@ -361,7 +365,7 @@ async fn start_engine(
 }
 
 /// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
+fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
     [
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
@@ -379,11 +383,7 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 26] {
         tokio::spawn(crate::cluster::topology::keep_telling(Arc::clone(context))),
         tokio::spawn(crate::api::admin::keep_producer_ids(Arc::clone(context))),
         tokio::spawn(lost_nodes::keep_probing(Arc::clone(context))),
-        tokio::spawn(lag::keep_measuring(Arc::clone(context))),
-        tokio::spawn(monitor::run(Arc::clone(context))),
         tokio::spawn(sampling::keep(Arc::clone(context))),
-        tokio::spawn(courier::run(Arc::clone(context))),
-        tokio::spawn(transactions::keep_watching(Arc::clone(context))),
         spawn_after_migration(context, tokens::keep_deleting),
         tokio::spawn(tier_watch::run(Arc::clone(context))),
         tokio::spawn(indexing::run(Arc::clone(context))),
@@ -418,7 +418,7 @@ fn open_disk(config: &NodeConfig) -> anyhow::Result<(OsDisk, Formation)> {
     let journals = journal_dir::place(&config.data_dir, config.journal_dir.as_deref())?;
     let disk = OsDisk::bounded(&config.data_dir, config.handles()?.files)?.with_journals(&journals);
     let formation = Formation::begin(config, &disk)?;
-    crate::base::permissions::close_to_others(config);
+    dlog_node_runtime::base::permissions::close_to_others(config);
     Ok((disk, formation))
 }
 
@@ -550,6 +550,8 @@ fn greeter(
 
 async fn register(context: Arc<NodeContext>, registered: watch::Sender<bool>) {
     if let Err(rejection) = registration::register(&context, &registered).await {
-        crate::base::fatal::fatal(&format!("the cluster refuses this node: {rejection}"));
+        dlog_node_runtime::base::fatal::fatal(&format!(
+            "the cluster refuses this node: {rejection}"
+        ));
     }
 }

@@ -4,8 +4,9 @@
 pub mod confirmed;
 mod connectivity;
 pub mod context;
+pub mod coordinator_states;
+pub mod coordinators;
 pub mod group_zero;
-pub mod groups;
 pub mod ids;
 pub mod leaderships;
 pub mod lost_nodes;

@@ -3,22 +3,14 @@
 
 pub mod groups;
 
-use crate::auth::Auth;
-use crate::base::clock::Clock;
-use crate::base::config::{ClientListener, DISK_STALL, NodeConfig};
-use crate::base::names::Names;
+pub use dlog_node_runtime::testing::{apply, catalogue};
+
 use crate::cluster::readiness::{Readiness, Running};
-use crate::peer::pool::PeerPool;
-use crate::shard::ShardHandle;
-use crate::shard::inbox::{Inbox, ShardMessage};
-use crate::shard::replicas::current::CatalogueReads;
-use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
 use crate::state::context::NodeContext;
+use crate::state::coordinator_states::States;
+use crate::state::coordinators::Coordinators;
 use crate::state::group_zero::GroupZero;
-use crate::state::groups::Groups;
-use crate::state::groups::states::States;
 use crate::state::ids::Ids;
-use crate::tier::Tier;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, Role};
 use dlog_core::error::ErrorDetail;
@@ -27,8 +19,17 @@ use dlog_core::{
     Frame, FrameKind, LogId, LogIndex, NodeId, Offset, PartitionIndex, ReplicaId, Term, batch,
 };
 use dlog_memory::{Memory, Pool, Reservation};
-use dlog_replication::command::{CreateTopic, DeleteTopic, RegisterNode};
-use dlog_replication::{Catalogue, Command, CommandBody, CommandId, LEVEL, RaiseLevel};
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::clock::Clock;
+use dlog_node_runtime::base::config::{ClientListener, DISK_STALL, NodeConfig};
+use dlog_node_runtime::base::names::Names;
+use dlog_node_runtime::peer::pool::PeerPool;
+use dlog_node_runtime::shard::ShardHandle;
+use dlog_node_runtime::shard::inbox::{Inbox, ShardMessage};
+use dlog_node_runtime::shard::replicas::current::CatalogueReads;
+use dlog_node_runtime::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use dlog_node_runtime::tier::Tier;
+use dlog_replication::Catalogue;
 use dlog_storage::state_store::rocks::StateDatabase;
 use dlog_storage::{
     ClusterId, DirectoryId, Identity, Log, LogIdentity, LogOptions, OsDisk, TailCache,
@@ -177,10 +178,10 @@ pub fn config(data_dir: &Path) -> NodeConfig {
         journal_dir: None,
         disk_stall: DISK_STALL,
         disk_direct_trial: true,
-        transaction_timeout_max: crate::base::config::TRANSACTION_TIMEOUT_MAX,
-        expiry_check_interval: crate::base::config::EXPIRY_CHECK_INTERVAL,
+        transaction_timeout_max: dlog_node_runtime::base::config::TRANSACTION_TIMEOUT_MAX,
+        expiry_check_interval: dlog_node_runtime::base::config::EXPIRY_CHECK_INTERVAL,
         memory: dlog_memory::Budget::new(u64::MAX),
-        kafka_members: crate::base::config::KAFKA_MEMBERS,
+        kafka_members: dlog_node_runtime::base::config::KAFKA_MEMBERS,
         tier: None,
         oidc: None,
         user_rules: Default::default(),
@@ -224,15 +225,38 @@ fn with_group_zero(catalogue: watch::Receiver<Arc<Catalogue>>) -> Arc<Replicas> 
     Arc::new(replicas)
 }
 
-/// Coordinators with a state store of their own.
-fn groups_in(dir: &Path) -> Arc<Groups> {
-    let database = StateDatabase::open(&dir.join("state")).expect("a state store");
-    Arc::new(Groups::new(States::new(database)))
+/// For tests that use no group, queue or transaction.
+struct NoCoordinators;
+
+impl Coordinators for NoCoordinators {
+    fn start(self: Arc<Self>, _: &Arc<NodeContext>) -> Vec<tokio::task::JoinHandle<()>> {
+        Vec::new()
+    }
+
+    fn issues(&self, _: &NodeContext) -> Vec<dlog_protocol::v1::NodeTrouble> {
+        Vec::new()
+    }
+
+    fn add_metrics(&self, _: &NodeContext, _: &mut dlog_metrics::render::Samples) {}
+
+    fn lag_by_group(&self) -> BTreeMap<String, i64> {
+        BTreeMap::new()
+    }
+
+    fn is_in_all_lists(&self, _: LogId, _: dlog_core::MonotonicTime) -> bool {
+        false
+    }
 }
 
 impl PlayedNode {
     /// Starts it, leading partition 0 of topic `a`.
     pub fn start(dir: &Path) -> PlayedNode {
+        PlayedNode::start_with(dir, Arc::new(NoCoordinators))
+    }
+
+    /// The same with coordinators, whose background tasks don't run.
+    pub fn start_with(dir: &Path, coordinators: Arc<dyn Coordinators>) -> PlayedNode {
+        let states = StateDatabase::open(&dir.join("state")).expect("a state store");
         let known = catalogue();
         let topic = known.topic_by_name("a").expect("made").topic;
         let partition = known.partition(topic, PartitionIndex(0)).expect("made").clone();
@@ -307,7 +331,8 @@ impl PlayedNode {
             running_since: std::time::Instant::now() - crate::state::context::FIRST_MOMENTS,
             registered: watch::channel(true).1,
             auth: Auth::new(None, None, Default::default()),
-            groups: groups_in(dir),
+            coordinator_states: States::new(states),
+            coordinators,
             producer_ids: Arc::default(),
             tables: Arc::default(),
             oversized: Arc::default(),
@@ -443,46 +468,4 @@ pub fn batch_of(records: u32, time: i64) -> Bytes {
             .expect("fits");
     }
     builder.build().expect("records")
-}
-
-/// Applies a command that must not be rejected.
-pub fn apply(catalogue: &mut Catalogue, body: CommandBody) {
-    let index = LogIndex(catalogue.applied().0 + 1);
-    let command = Command::new(CommandId(u128::from(index.0)), body);
-    let applied = catalogue.apply(index, &command.encode());
-    assert!(
-        !matches!(applied.outcome, dlog_replication::CommandOutcome::Rejected(_)),
-        "{:?}",
-        applied.outcome
-    );
-}
-
-/// Three nodes `n1` to `n3`, topic `gone` (id 1) that was deleted, topic `a` (id 2) with two
-/// partitions of three replicas.
-pub fn catalogue() -> Catalogue {
-    let mut catalogue = Catalogue::new();
-    apply(&mut catalogue, CommandBody::RaiseLevel(RaiseLevel { level: LEVEL }));
-    for node in 1..=3u32 {
-        let register = RegisterNode {
-            node,
-            name: format!("n{node}"),
-            client_address: format!("127.0.0.1:{}", 7000 + node),
-            peer_address: format!("127.0.0.1:{}", 8000 + node),
-            version: "0".into(),
-            shards: 1,
-            boot: 1,
-            ..RegisterNode::default()
-        };
-        apply(&mut catalogue, CommandBody::RegisterNode(register));
-    }
-    let create = |name: &str, partitions| CreateTopic {
-        name: name.into(),
-        partitions,
-        ..CreateTopic::default()
-    };
-    apply(&mut catalogue, CommandBody::CreateTopic(create("gone", 1)));
-    apply(&mut catalogue, CommandBody::CreateTopic(create("a", 2)));
-    let delete = DeleteTopic { name: "gone".into(), ..DeleteTopic::default() };
-    apply(&mut catalogue, CommandBody::DeleteTopic(delete));
-    catalogue
 }

@@ -2,7 +2,7 @@
 //! gets of its batches. Markers are always *hidden*. So are aborted batches, unless the reader
 //! wants them.
 
-use crate::tail::{Found, Tail};
+use crate::tail::{InTail, Tail};
 use bytes::Bytes;
 use dlog_core::mutants::{self, Mutant};
 use dlog_core::transaction::{Abort, AbortIndex};
@@ -34,19 +34,19 @@ pub fn from_replica<D: Disk>(
     aborts: Option<&AbortIndex>,
 ) -> Result<Local, StorageError> {
     let written_end = match tail.read(range.clone(), bytes_max) {
-        Found::Batches(_) if range.start < segments.log_start() => range.start,
-        Found::Batches(read) => {
+        InTail::Batches(_) if range.start < segments.log_start() => range.start,
+        InTail::Batches(read) => {
             return with_aborts(read, range.start, segments, aborts).map(Local::Batches);
         }
-        Found::InSegments(_) if mutants::is(Mutant::SegmentsPastTail) => range.end,
-        Found::InSegments(end) => end,
+        InTail::InSegments(_) if mutants::is(Mutant::SegmentsPastTail) => range.end,
+        InTail::InSegments(end) => end,
     };
     let mut local = from_segments(segments, range.start..written_end, bytes_max, aborts)?;
     if let Local::Batches(read) = &mut local
         && read.next == written_end
         && read.next < range.end
         && let Some(room) = bytes_max.checked_sub(read.bytes())
-        && let Found::Batches(more) = tail.read(read.next..range.end, room)
+        && let InTail::Batches(more) = tail.read(read.next..range.end, room)
         && more.bytes() <= room
         && let Ok(more) = with_aborts(more, read.next, segments, aborts)
     {

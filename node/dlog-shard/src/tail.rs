@@ -16,7 +16,7 @@ use std::sync::{Mutex, MutexGuard};
 pub struct Tail(Mutex<VecDeque<Frame>>);
 
 /// What a tail has of a range.
-pub(crate) enum Found {
+pub(crate) enum InTail {
     Batches(BatchRead),
     /// The range begins in the segments, which may be read up to this offset. Beyond it they may
     /// still have frames that a new leader has replaced.
@@ -45,16 +45,16 @@ impl Tail {
     }
 
     /// Reads a range that ends at a bound which was published before this call.
-    pub(crate) fn read(&self, range: Range<Offset>, bytes_max: usize) -> Found {
+    pub(crate) fn read(&self, range: Range<Offset>, bytes_max: usize) -> InTail {
         let frames = self.frames();
         let start = frames.front().map_or(range.end, |frame| frame.base_offset);
         if range.start < start {
-            return Found::InSegments(start.min(range.end));
+            return InTail::InSegments(start.min(range.end));
         }
         let first = frames.partition_point(|frame| frame.next_offset() <= range.start);
         let batches =
             frames.range(first..).map(|frame| (frame.payload.clone(), frame.next_offset()));
-        Found::Batches(BatchRead {
+        InTail::Batches(BatchRead {
             from_cache: true,
             ..from_object(batches, range, bytes_max, &[])
         })

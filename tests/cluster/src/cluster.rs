@@ -130,6 +130,29 @@ impl Cluster {
         Verb::new(&self.servers(), args).env("DLOG_LOGIN", self.login.clone().unwrap_or_default())
     }
 
+    /// A command whose words are separated by spaces, with a timeout that a loaded machine needs.
+    pub fn command(&self, line: &str) -> Verb {
+        self.dlog(line.split(' ')).args(["--timeout", "60s"])
+    }
+
+    /// Runs a [`Cluster::command`].
+    pub fn run(&self, line: &str) -> Ran {
+        self.command(line).run()
+    }
+
+    /// Runs a [`Cluster::command`] that must succeed.
+    #[track_caller]
+    pub fn ok(&self, line: &str) -> Ran {
+        self.command(line).ok()
+    }
+
+    /// Kills all nodes at once, and starts them again.
+    pub fn kill_and_start_all(&mut self) {
+        self.nodes.iter_mut().for_each(Node::kill);
+        self.nodes.iter_mut().for_each(Node::start);
+        self.nodes.iter_mut().for_each(Node::wait_ready);
+    }
+
     /// The place of the node with this name.
     #[track_caller]
     pub fn index_of(&self, name: &str) -> usize {

@@ -41,7 +41,7 @@ pub struct Traffic {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct Proxying {
     rule: Option<Rule>,
     delay: Duration,
     traffic: Traffic,
@@ -60,7 +60,7 @@ struct Rule {
 #[derive(Debug)]
 pub struct Proxy {
     port: u16,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<Proxying>>,
 }
 
 impl Proxy {
@@ -113,11 +113,11 @@ impl Drop for Proxy {
     }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+fn lock(state: &Mutex<Proxying>) -> MutexGuard<'_, Proxying> {
     state.lock().expect("no holder panics")
 }
 
-impl State {
+impl Proxying {
     /// Counts a request, and returns its fault and its delay.
     fn admit(&mut self, method: &str, path: &str) -> (Option<Fault>, Duration) {
         let rule = self
@@ -136,7 +136,7 @@ impl State {
     }
 }
 
-fn serve(mut client: &TcpStream, server: u16, state: &Mutex<State>) -> io::Result<()> {
+fn serve(mut client: &TcpStream, server: u16, state: &Mutex<Proxying>) -> io::Result<()> {
     client.set_nodelay(true)?;
     let mut request = BufReader::new(client);
     let head = read_head(&mut request)?;

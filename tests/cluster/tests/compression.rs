@@ -3,14 +3,10 @@
 use crate::stored_batches::{built, by_kafka, record};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::kafka::{Kafka, text};
-use dlog_cluster_tests::{Cluster, Turn, Verb};
+use dlog_cluster_tests::{Cluster, Turn};
 use dlog_core::{BatchHeader, Codec, ProducerId, ProducerSequence, batch};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-
-fn dlog(cluster: &Cluster, line: &str) -> Verb {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"])
-}
 
 /// The codec of each stored batch, without markers.
 fn codecs(cluster: &Cluster, topic: &str) -> Vec<Codec> {
@@ -36,7 +32,7 @@ fn every_producer_is_compressed_and_no_copy() {
     let producer = ProducerSequence { id: ProducerId(7), epoch: 0, base_sequence: 0 };
     let first = batch::stamp_producer(&built(Codec::None, &[record(0, value.clone())]), producer);
     assert_eq!(by_kafka(node, "t", first.clone()).base_offset, 0);
-    dlog(&cluster, "topic alter t --config compression.type=zstd").ok();
+    cluster.command("topic alter t --config compression.type=zstd").ok();
     let second = batch::stamp_producer(&first, ProducerSequence { base_sequence: 1, ..producer });
     assert_eq!(
         [&first, &second, &second].map(|batch| by_kafka(node, "t", batch.clone()).base_offset),
@@ -46,26 +42,26 @@ fn every_producer_is_compressed_and_no_copy() {
         .ask("POST /v1/topics/t/records", "Content-Type: text/plain\r\n", &value)
         .json(200);
     for flags in ["--partition 0 --if-end 3", "--transaction", "--compression lz4"] {
-        dlog(&cluster, &format!("produce t {flags}")).stdin(value.clone()).ok();
+        cluster.command(&format!("produce t {flags}")).stdin(value.clone()).ok();
     }
     let stored = [Codec::None, Codec::Zstd, Codec::Zstd, Codec::Zstd, Codec::Zstd, Codec::Lz4];
     assert_eq!(codecs(&cluster, "t"), stored);
     assert!(
-        dlog(&cluster, "consume t --follow -n 6").ok().text() == format!("{value}\n").repeat(6)
+        cluster.command("consume t --follow -n 6").ok().text() == format!("{value}\n").repeat(6)
     );
 
     let backup = turn.dir().join("backup");
-    dlog(&cluster, "cluster backup").args([&backup]).ok();
-    dlog(&standby, &format!("mirror run --once --source {}", cluster.servers())).ok();
-    dlog(&standby, "cluster restore --topic t --as restored").args([&backup]).ok();
+    cluster.command("cluster backup").args([&backup]).ok();
+    standby.command(&format!("mirror run --once --source {}", cluster.servers())).ok();
+    standby.command("cluster restore --topic t --as restored").args([&backup]).ok();
     for topic in ["t", "restored"] {
         assert_eq!(standby.describe(topic)["config"]["compression.type"], "zstd");
         assert_eq!(codecs(&standby, topic)[0], Codec::None, "{topic}");
     }
 
-    dlog(&cluster, "kv create table --partitions 1 --config compression.type=gzip").ok();
-    dlog(&cluster, "kv put table k --if-absent").stdin(value.clone()).ok();
-    assert!(dlog(&cluster, "kv get table k").ok().text().starts_with(&value));
+    cluster.command("kv create table --partitions 1 --config compression.type=gzip").ok();
+    cluster.command("kv put table k --if-absent").stdin(value.clone()).ok();
+    assert!(cluster.command("kv get table k").ok().text().starts_with(&value));
     assert_eq!(codecs(&cluster, "table"), [Codec::Gzip]);
     [cluster, standby].into_iter().for_each(Cluster::finish);
 }

@@ -1,38 +1,35 @@
 //! Commands delete, hide and reorder nothing without `--yes`, also without a terminal.
 
-use dlog_cluster_tests::{Cluster, Ran, Turn};
+use dlog_cluster_tests::{Cluster, Turn};
 use std::time::{Duration, Instant};
-
-fn dlog(cluster: &Cluster, line: &str) -> Ran {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).run()
-}
 
 /// All that the refused commands could change.
 fn state(cluster: &Cluster) -> String {
     let [export, defaults] = ["apply --export", "cluster defaults"]
-        .map(|line| dlog(cluster, line).expect_code(0).text().to_owned());
-    let queue = dlog(cluster, "queue describe q -o json").expect_code(0).json();
+        .map(|line| cluster.run(line).expect_code(0).text().to_owned());
+    let queue = cluster.run("queue describe q -o json").expect_code(0).json();
     format!("{export} {defaults} {}", queue["ready"])
 }
 
 fn check(cluster: Cluster, further: &[(&str, &str)]) {
-    dlog(&cluster, "topic create old keyed plain jobs").expect_code(0);
+    cluster.run("topic create old keyed plain jobs").expect_code(0);
     cluster.produce_numbers("old", 0..7);
     let written = Instant::now();
-    dlog(&cluster, "topic create misplaced --partitions 4 --config cleanup.policy=compact")
+    cluster
+        .run("topic create misplaced --partitions 4 --config cleanup.policy=compact")
         .expect_code(0);
-    dlog(&cluster, "topic create compacted --config cleanup.policy=compact").expect_code(0);
+    cluster.run("topic create compacted --config cleanup.policy=compact").expect_code(0);
     let keys = String::from_iter((0..20).map(|key| format!("{key}=v\n")));
     for topic in ["keyed", "compacted", "misplaced -p 0", "jobs"] {
         cluster.produce(&format!("{topic} --key-separator ="), keys.clone());
     }
     cluster.produce("plain", "1\n");
-    dlog(&cluster, "queue create q --topic jobs").expect_code(0);
+    cluster.run("queue create q --topic jobs").expect_code(0);
 
     cluster.produce("jobs --delay 1h", "late\n");
-    dlog(&cluster, "topic create keyless").expect_code(0);
-    dlog(&cluster, "queue create fifo --topic keyless --ordered").expect_code(0);
-    dlog(&cluster, "queue create early --topic jobs --from @2999-01-01").expect_code(2);
+    cluster.run("topic create keyless").expect_code(0);
+    cluster.run("queue create fifo --topic keyless --ordered").expect_code(0);
+    cluster.run("queue create early --topic jobs --from @2999-01-01").expect_code(2);
 
     // A new record keeps the segment for more than a minute, but the old ones in it are as good as
     // deleted.
@@ -55,14 +52,14 @@ fn check(cluster: Cluster, further: &[(&str, &str)]) {
     ];
     for (line, harm) in risky.iter().chain(further) {
         let before = state(&cluster);
-        dlog(&cluster, line).expect_code(2).expect_says(&[harm, "--yes"]);
+        cluster.run(line).expect_code(2).expect_says(&[harm, "--yes"]);
         assert_eq!(state(&cluster), before, "{line}");
-        dlog(&cluster, &format!("{line} --yes")).expect_code(0);
+        cluster.run(&format!("{line} --yes")).expect_code(0);
     }
     for harmless in
         ["topic alter plain --partitions 2", "topic alter keyed --config retention.ms=1d"]
     {
-        dlog(&cluster, harmless).expect_code(0);
+        cluster.run(harmless).expect_code(0);
     }
     cluster.finish();
 }
@@ -77,6 +74,6 @@ fn is_needed_without_logins() {
 fn is_needed_with_logins() {
     let turn = Turn::take("consent-closed");
     let cluster = Cluster::start_closed(turn.dir(), 1, &[]);
-    dlog(&cluster, "user create app --no-token").expect_code(0);
+    cluster.run("user create app --no-token").expect_code(0);
     check(cluster, &[("user delete app", "app"), ("cluster open", "")]);
 }

@@ -231,9 +231,9 @@ fn every_reason_of_health_is_explained() {
         "node/dlog-node/src/cluster/health_issues/disks.rs",
         "node/dlog-node/src/cluster/health_issues/fullness.rs",
         "node/dlog-node/src/cluster/health_issues/tier.rs",
-        "node/dlog-node/src/cluster/queues.rs",
+        "node/dlog-node-coordinator/src/monitoring/queues.rs",
         "node/dlog-node/src/cluster/lost_nodes.rs",
-        "node/dlog-node/src/shard/disk_health.rs",
+        "node/dlog-node-runtime/src/shard/disk_health.rs",
     ];
     for text in parts.chain(others.map(str::to_string)).map(|path| read(&path)) {
         let product = text.split("#[cfg(test)]").next().unwrap_or_default();

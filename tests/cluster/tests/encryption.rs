@@ -2,7 +2,6 @@
 
 mod copies;
 mod keys;
-mod long;
 mod reading;
 mod selecting;
 mod storage;

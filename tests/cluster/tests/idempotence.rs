@@ -5,7 +5,7 @@
 use crate::wire;
 use bytes::Bytes;
 use dlog_client::ErrorCode;
-use dlog_cluster_tests::{Cluster, Input, Node, Producing, Turn, wait};
+use dlog_cluster_tests::{Cluster, Input, Producing, Turn, wait};
 use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
 use dlog_protocol::status;
 use dlog_protocol::v1::{AllocateProducerIdRequest, ProduceOnceResponse};
@@ -93,9 +93,7 @@ impl Instance {
 }
 
 fn kill_and_start_all(cluster: &mut Cluster) {
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     cluster.wait_in_sync(TOPIC);
 }
 

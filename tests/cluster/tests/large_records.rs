@@ -6,7 +6,7 @@ use crate::stored_batches::{built, by_kafka, record};
 use crate::tier;
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::random::Random;
-use dlog_cluster_tests::{Cluster, Turn, Verb, wait};
+use dlog_cluster_tests::{Cluster, Turn, wait};
 use dlog_core::Codec;
 use kafka_protocol::ResponseError::MessageTooLarge;
 
@@ -20,14 +20,10 @@ fn text(seed: u64) -> String {
     String::from_iter(part).repeat(3)
 }
 
-fn dlog(cluster: &Cluster, line: &str) -> Verb {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"])
-}
-
 /// A failed `assert_eq!` would print all of it.
 #[track_caller]
 fn assert_reads(cluster: &Cluster, flags: &str, wanted: &[&str]) {
-    let ran = dlog(cluster, &format!("consume {flags}")).ok();
+    let ran = cluster.command(&format!("consume {flags}")).ok();
     let found = Vec::from_iter(ran.text().lines());
     assert!(
         found == wanted,
@@ -42,8 +38,8 @@ fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
     let [cluster, standby] =
         ["a", "b"].map(|name| Cluster::start_in(&turn.dir().join(name), 1, &[]));
     let (node, large, same) = (&cluster.nodes[0], text(1), "z".repeat(BYTES));
-    dlog(&cluster, &format!("topic create t {LARGE}")).ok();
-    dlog(&cluster, "produce t --key-separator |").stdin(format!("a|{large}\n")).ok();
+    cluster.command(&format!("topic create t {LARGE}")).ok();
+    cluster.command("produce t --key-separator |").stdin(format!("a|{large}\n")).ok();
     for (codec, key, value) in [(Codec::None, "b", &large), (Codec::Zstd, "c", &same)] {
         let batch = built(
             codec,
@@ -61,27 +57,29 @@ fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
         Http::to(node).ask("GET /v1/topics/t/records?from=earliest&count=1", "", "").json(200);
     assert!(page["records"][0]["value"] == large);
 
-    dlog(&standby, &format!("mirror run --once --source {}", cluster.servers())).ok();
+    standby.command(&format!("mirror run --once --source {}", cluster.servers())).ok();
     assert_reads(&standby, "t", &all);
-    dlog(&standby, &format!("mirror run --once --source {}", cluster.servers())).ok();
+    standby.command(&format!("mirror run --once --source {}", cluster.servers())).ok();
 
     cluster.create_topic("dead", 1, &[]);
-    dlog(&cluster, "queue create q --topic t --dead-letter dead --lock 10m").ok();
-    let job = dlog(&cluster, "queue take q").ok().json();
+    cluster.command("queue create q --topic t --dead-letter dead --lock 10m").ok();
+    let job = cluster.command("queue take q").ok().json();
     assert!(job["value"] == large);
-    dlog(&cluster, "queue reject q").args(job["receipt"].as_str()).ok();
+    cluster.command("queue reject q").args(job["receipt"].as_str()).ok();
     assert_reads(&cluster, "dead --follow -n 1", &[&large]);
 
     // What is stored outlives the setting.
-    dlog(&cluster, "topic alter t --config cleanup.policy=compact --config max.batch.bytes= --yes")
+    cluster
+        .command("topic alter t --config cleanup.policy=compact --config max.batch.bytes= --yes")
         .ok();
-    dlog(&cluster, "topic compact t --wait").ok();
+    cluster.command("topic compact t --wait").ok();
     let kept = [&large, &same, "small", &large];
     assert_reads(&cluster, "t", &kept);
     let backup = turn.dir().join("backup");
-    dlog(&cluster, "cluster backup --topic t").args([&backup]).ok();
+    cluster.command("cluster backup --topic t").args([&backup]).ok();
     for (name, flags) in [("packed", ""), ("kept", " --keep-offsets")] {
-        dlog(&standby, &format!("cluster restore --topic t --as {name}{flags}"))
+        standby
+            .command(&format!("cluster restore --topic t --as {name}{flags}"))
             .args([&backup])
             .ok();
         assert_reads(&standby, name, &kept);
@@ -93,17 +91,17 @@ fn pass_every_protocol_a_backup_a_mirror_a_queue_and_compaction() {
 fn reach_a_replica_that_was_down_and_the_object_store() {
     let turn = Turn::take("large-replicated");
     let (mut cluster, _store) = tier::start(&turn);
-    dlog(&cluster, &format!("topic create t {LARGE}")).ok();
+    cluster.command(&format!("topic create t {LARGE}")).ok();
     cluster.wait_in_sync("t");
     cluster.nodes[2].kill();
     // Together they exceed a journal file.
     let large = text(2);
-    dlog(&cluster, "produce t").stdin(format!("{large}\n").repeat(5)).ok();
+    cluster.command("produce t").stdin(format!("{large}\n").repeat(5)).ok();
     cluster.restart(2);
     cluster.wait_in_sync("t");
     assert_reads(&cluster, "t --node n3 --follow -n 5", &[large.as_str(); 5]);
-    dlog(&cluster, "topic alter t").args(tier::settings()).ok();
-    dlog(&cluster, "produce t").stdin("last\n").ok();
+    cluster.command("topic alter t").args(tier::settings()).ok();
+    cluster.command("produce t").stdin("last\n").ok();
     tier::wait_tiered(&cluster, "t");
     assert_reads(&cluster, "t -n 1", &[&large]);
     cluster.finish();
@@ -113,7 +111,7 @@ fn reach_a_replica_that_was_down_and_the_object_store() {
 fn a_refusal_within_the_setting_is_in_the_log_and_in_health() {
     let turn = Turn::take("large-refused");
     let cluster = Cluster::start(&turn, 1);
-    dlog(&cluster, &format!("topic create t {LARGE}")).ok();
+    cluster.command(&format!("topic create t {LARGE}")).ok();
     cluster.create_topic("usual", 1, &[]);
     let compressed = built(Codec::Zstd, &[record(0, vec![7; 17 << 20])]);
     let mut plain = built(Codec::None, &[record(0, "x")]).to_vec();
@@ -127,7 +125,7 @@ fn a_refusal_within_the_setting_is_in_the_log_and_in_health() {
             );
         }
     }
-    let warnings = || dlog(&cluster, "cluster health -o json").run().json()["reasons"].to_string();
+    let warnings = || cluster.command("cluster health -o json").run().json()["reasons"].to_string();
     wait::until("health counts both", wait::LONG, || {
         warnings().contains("were refused: 2,").then_some(())
     });
@@ -135,7 +133,7 @@ fn a_refusal_within_the_setting_is_in_the_log_and_in_health() {
         !warnings().contains("usual")
             && cluster.nodes[0].stderr().contains("refused a batch for topic t ")
     );
-    dlog(&cluster, "topic alter t --config max.batch.bytes=16MiB").ok();
+    cluster.command("topic alter t --config max.batch.bytes=16MiB").ok();
     wait::until("the advice ends the warning", wait::LONG, || {
         (!warnings().contains("batches_refused")).then_some(())
     });

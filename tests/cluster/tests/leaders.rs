@@ -4,26 +4,22 @@ use crate::clocks;
 use crate::tier::{self, Folder};
 use dlog_cluster_tests::http::Http;
 use dlog_cluster_tests::kafka::Kafka;
-use dlog_cluster_tests::{Cluster, Input, NodeOptions, Ran, Turn, cluster, skip, wait};
+use dlog_cluster_tests::{Cluster, Input, NodeOptions, Turn, cluster, skip, wait};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ElectLeadersRequest;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
-fn dlog(cluster: &Cluster, line: &str) -> Ran {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).run()
-}
-
 fn transfer(cluster: &Cluster, topic: &str, node: &str) {
     wait::until_ok(&format!("{node} takes {topic}/0"), wait::LONG, || {
-        let ran = dlog(cluster, &format!("partition transfer {topic}/0 --to {node} --wait"));
+        let ran = cluster.run(&format!("partition transfer {topic}/0 --to {node} --wait"));
         if ran.code == Some(0) { Ok(()) } else { Err(ran.to_string()) }
     });
 }
 
 /// The code of `partition describe` for a follower, or `leads`.
 fn reason(cluster: &Cluster, topic: &str, node: &str) -> String {
-    let described = dlog(cluster, &format!("partition describe {topic}/0 -o json"));
+    let described = cluster.run(&format!("partition describe {topic}/0 -o json"));
     let described = described.expect_code(0).json();
     let followers = described["followers"].as_array().expect("a list");
     let follower = followers.iter().find(|follower| follower["node"] == node);
@@ -76,26 +72,26 @@ fn leave_a_wrong_clock_so_that_delayed_jobs_come() {
     options[0].env = clocks::variables(&library, &file);
     let cluster = Cluster::form(options.into());
     cluster.create_topic("t", 1, &[]);
-    dlog(&cluster, "queue create q --topic t --delay-max 1h").expect_code(0);
+    cluster.run("queue create q --topic t --delay-max 1h").expect_code(0);
     transfer(&cluster, "t", "n1");
 
     clocks::set_clock(&file, "+86400");
     cluster.produce_numbers("t --delay 2s --timeout 60s", 0..1);
     wait::until("the job comes", wait::LONG, || {
-        dlog(&cluster, "queue take q --max-wait 2s").json_lines().pop()
+        cluster.run("queue take q --max-wait 2s").json_lines().pop()
     });
     wait_for(&cluster, "t", "n1", "clock_differs");
-    dlog(&cluster, "partition transfer t/0 --to n1").expect_code(11).expect_says(&["its clock"]);
+    cluster.run("partition transfer t/0 --to n1").expect_code(11).expect_says(&["its clock"]);
     assert_eq!(elect(&cluster), ResponseError::PreferredLeaderNotAvailable.code());
     let warning = cluster.wait_reason("leaders_displaced");
     assert!(warning["subject"] == "n1" && warning.to_string().contains("its clock"), "{warning}");
     assert_eq!(cluster.reasons("leaders_displaced").len(), 1, "both leaders report it");
     // Neither a drain nor its end promises the node a leadership.
     let leader = cluster.leader_of("t", 0);
-    let planned = dlog(&cluster, &format!("node drain {leader} --dry-run")).expect_code(0);
+    let planned = cluster.run(&format!("node drain {leader} --dry-run")).expect_code(0);
     assert!(planned.text().contains("t/0") && !planned.text().contains("to n1"), "{planned}");
     for change in ["drain", "undrain"] {
-        dlog(&cluster, &format!("node {change} n1 --wait")).expect_code(0);
+        cluster.run(&format!("node {change} n1 --wait")).expect_code(0);
     }
 
     clocks::set_clock(&file, "+0");

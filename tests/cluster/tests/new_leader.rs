@@ -3,7 +3,7 @@
 
 use dlog_cluster_tests::kafka::{Kafka, text};
 use dlog_cluster_tests::trace::Tracer;
-use dlog_cluster_tests::{Cluster, Ran, Turn, skip, wait};
+use dlog_cluster_tests::{Cluster, Turn, skip, wait};
 use dlog_core::{BatchBuilder, Codec, Record, TimestampMs};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{
@@ -27,21 +27,17 @@ type Question = fn(&Cluster, &str) -> i64;
 const QUESTIONS: [(&str, Question); 8] = [
     ("take", take),
     ("counts", |cluster, name| {
-        number(&dlog(cluster, &format!("queue describe {name} -o json")).json()["ready"])
+        number(&cluster.ok(&format!("queue describe {name} -o json")).json()["ready"])
     }),
     ("lags", lag),
     ("compact", compact),
     ("consume", |cluster, name| {
-        dlog(cluster, &format!("consume {name}")).text().lines().count() as i64
+        cluster.ok(&format!("consume {name}")).text().lines().count() as i64
     }),
     ("fetch", fetch),
     ("delete-all", |cluster, name| delete_records(cluster, name, -1)),
     ("delete-to", |cluster, name| delete_records(cluster, name, 1)),
 ];
-
-fn dlog(cluster: &Cluster, line: &str) -> Ran {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
-}
 
 fn number(value: &Value) -> i64 {
     value.as_i64().expect("a number")
@@ -50,17 +46,17 @@ fn number(value: &Value) -> i64 {
 /// It may be unknown at first, but never too low.
 fn lag(cluster: &Cluster, group: &str) -> i64 {
     let line = format!("group describe {group} -o json");
-    wait::until("the lag is known", wait::LONG, || dlog(cluster, &line).json()["lag"].as_i64())
+    wait::until("the lag is known", wait::LONG, || cluster.ok(&line).json()["lag"].as_i64())
 }
 
 fn compact(cluster: &Cluster, topic: &str) -> i64 {
-    let partitions = dlog(cluster, &format!("topic compact {topic} --wait -o json")).json();
+    let partitions = cluster.ok(&format!("topic compact {topic} --wait -o json")).json();
     partitions.as_array().expect("a list").iter().map(|one| number(&one["compaction"]["to"])).sum()
 }
 
 fn take(cluster: &Cluster, queue: &str) -> i64 {
     (0..PARTITIONS)
-        .map(|_| dlog(cluster, &format!("queue take {queue}")).json_lines().len() as i64)
+        .map(|_| cluster.ok(&format!("queue take {queue}")).json_lines().len() as i64)
         .sum()
 }
 
@@ -144,11 +140,11 @@ fn answers_with_all_acknowledged_records() {
     let turn = Turn::take("new-leader");
     let mut cluster = Cluster::start_with(&turn, 1, &["--shards", "2"]);
     let names = QUESTIONS.map(|(name, _)| name);
-    dlog(&cluster, &format!("topic create {} --partitions {PARTITIONS}", names.join(" ")));
-    dlog(&cluster, "topic alter compact --config cleanup.policy=compact --yes");
-    dlog(&cluster, "queue create take --topic take");
-    dlog(&cluster, "queue create counts --topic counts");
-    dlog(&cluster, "group seek lags --topic lags --to earliest");
+    cluster.ok(&format!("topic create {} --partitions {PARTITIONS}", names.join(" ")));
+    cluster.ok("topic alter compact --config cleanup.policy=compact --yes");
+    cluster.ok("queue create take --topic take");
+    cluster.ok("queue create counts --topic counts");
+    cluster.ok("group seek lags --topic lags --to earliest");
     produce(&cluster, &names);
     // The commit index would be stored at the next tick.
     cluster.nodes[0].kill();

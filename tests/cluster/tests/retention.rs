@@ -84,9 +84,7 @@ pub fn assert_rest(what: &str, rows: &[Row], input: &Input, from: u64) -> u64 {
 }
 
 fn kill_and_start_all(cluster: &mut Cluster) {
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     cluster.wait_in_sync(TOPIC);
 }
 

@@ -34,9 +34,9 @@ pub struct Activity {
 }
 
 /// The store of a cluster.
-pub struct SimStore(RefCell<State>);
+pub struct SimStore(RefCell<Contents>);
 
-struct State {
+struct Contents {
     objects: BTreeMap<String, Stored>,
     activity: Activity,
     now: TimestampMs,
@@ -47,7 +47,13 @@ struct State {
 impl SimStore {
     pub fn new(random: fastrand::Rng) -> SimStore {
         let (objects, activity, faults) = Default::default();
-        SimStore(RefCell::new(State { objects, activity, now: TimestampMs::NONE, faults, random }))
+        SimStore(RefCell::new(Contents {
+            objects,
+            activity,
+            now: TimestampMs::NONE,
+            faults,
+            random,
+        }))
     }
 
     /// Sets the time, and what goes wrong from now on.
@@ -83,7 +89,7 @@ impl SimStore {
     }
 }
 
-impl State {
+impl Contents {
     /// The objects in a folder, with their names.
     fn folder<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = (&'a str, &'a Stored)> {
         let named = self.objects.iter().filter(|(_, stored)| stored.object.modified <= self.now);

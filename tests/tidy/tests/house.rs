@@ -75,12 +75,15 @@ fn only_the_comparison_of_clocks_gives_an_agreed_time() {
     let makes_one =
         |file: &&RustFile| file.find_word("of_majority").iter().any(|at| !file.in_test(*at));
     let makers = Vec::from_iter(RUST.iter().filter(makes_one).map(|file| file.path.as_str()));
-    assert_eq!(makers, ["dlog-core/src/time.rs", "node/dlog-node/src/base/clock/agreement.rs"]);
+    assert_eq!(
+        makers,
+        ["dlog-core/src/time.rs", "node/dlog-node-runtime/src/base/clock/agreement.rs"]
+    );
 }
 
 #[test]
-fn no_crate_outgrows_the_others() {
-    assert_none("shares", &folders::check_shares(&RUST));
+fn no_crate_is_too_large() {
+    assert_none("sizes of crates", &folders::check_crate_sizes(&RUST));
 }
 
 #[test]

@@ -7,6 +7,8 @@ pub mod cli;
 pub mod deletion;
 pub mod exit;
 pub mod out;
+pub mod progress;
+pub mod queue_losses;
 pub mod queue_settings;
 pub mod racks;
 pub mod records;
@@ -15,6 +17,7 @@ pub mod schemas;
 pub mod show;
 pub mod spelling;
 pub mod units;
+pub mod users;
 
 use dlog_core::text::quote;
 use std::collections::BTreeMap;

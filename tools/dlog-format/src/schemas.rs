@@ -68,7 +68,7 @@ impl Cause {
 pub type Answer<T> = Result<Result<T, String>, RegistryError>;
 
 /// The id and the texts of a schema, which nothing has compiled yet.
-pub struct Found {
+pub struct SchemaTexts {
     pub id: Option<u32>,
     pub schema: Schema,
     registered: Arc<Registered>,
@@ -276,7 +276,10 @@ impl Schemas {
         Ok(found.and_then(|found| self.compiled(&found)))
     }
 
-    fn compiled(&self, Found { id, schema, registered }: &Found) -> Result<Compiled, String> {
+    fn compiled(
+        &self,
+        SchemaTexts { id, schema, registered }: &SchemaTexts,
+    ) -> Result<Compiled, String> {
         let compiled = Compiled::new(*id, schema, self.registry.proto_path.clone())?;
         self.warn_of_conflict(&compiled.codec);
         Ok(Compiled { subject: registered.subject.clone(), rules: registered.rules(), ..compiled })
@@ -288,7 +291,7 @@ impl Schemas {
         }
     }
 
-    pub async fn schema(&self, name: &Name) -> Answer<Found> {
+    pub async fn schema(&self, name: &Name) -> Answer<SchemaTexts> {
         let root = match self.find(name).await? {
             Ok(root) => root,
             Err(why) => return Ok(Err(why)),
@@ -297,7 +300,7 @@ impl Schemas {
         self.with_references(id, root).await
     }
 
-    async fn with_references(&self, id: Option<u32>, root: Arc<Registered>) -> Answer<Found> {
+    async fn with_references(&self, id: Option<u32>, root: Arc<Registered>) -> Answer<SchemaTexts> {
         let mut references = References::of(&root);
         while let Some(wanted) = references.wanted().transpose() {
             let given = match wanted {
@@ -314,7 +317,7 @@ impl Schemas {
                 escape(conflict)
             ));
         }
-        Ok(references.finish().map(|schema| Found { id, schema, registered: root }))
+        Ok(references.finish().map(|schema| SchemaTexts { id, schema, registered: root }))
     }
 
     pub async fn find(&self, name: &Name) -> Answer<Arc<Registered>> {

@@ -92,7 +92,7 @@ pub async fn records(mut call: Call) -> HttpResult {
              table's key with PUT /v1/topics/TOPIC/keys/KEY",
         ));
     }
-    let layout = Layout::of(&call.headers, &mut call.query)?;
+    let layout = Layout::from_request(&call.headers, &mut call.query)?;
     let query = &mut call.query;
     let partition = query.number("partition", 0..=u32::MAX)?;
     let sequence = match (

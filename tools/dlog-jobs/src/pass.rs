@@ -2,7 +2,7 @@
 
 use crate::changing::{Change, Report};
 use crate::ranges::length;
-use crate::records::{Found, Records};
+use crate::records::{JobRecord, Records};
 use crate::redrive::{Action, Letter, Redrive, Step};
 use crate::sender::Sender;
 use dlog_client::v1::{JobRange, LetterChange};
@@ -25,7 +25,7 @@ pub enum Kind {
 }
 
 /// A record of the dead-letter topic, with its origin if it is one of the queue's letters.
-type Read = (Found, Option<Origin>);
+type Read = (JobRecord, Option<Origin>);
 
 pub struct Pass<'a> {
     change: &'a Change<'a>,

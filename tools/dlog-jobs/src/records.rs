@@ -19,13 +19,13 @@ pub struct Records {
     reading: Option<(Consumer, usize)>,
 }
 
-pub struct Found {
+pub struct JobRecord {
     /// It ends with the record. The offsets before it have none.
     pub covered: JobRange,
     pub record: Record,
 }
 
-impl Found {
+impl JobRecord {
     pub fn place(&self) -> JobRange {
         last_of(&self.covered)
     }
@@ -46,7 +46,7 @@ impl Records {
         Records { client: client.clone(), ranges: ranges.into(), reading: None }
     }
 
-    pub async fn next(&mut self) -> Result<Option<Found>, Error> {
+    pub async fn next(&mut self) -> Result<Option<JobRecord>, Error> {
         while !self.ranges.is_empty() {
             let Some((consumer, count)) = &mut self.reading else {
                 self.open().await?;
@@ -65,7 +65,7 @@ impl Records {
             {
                 let covered = part(&self.ranges[0], self.ranges[0].first..offset + 1);
                 self.ranges[0].first = offset + 1;
-                return Ok(Some(Found { covered, record: found.record }));
+                return Ok(Some(JobRecord { covered, record: found.record }));
             }
         }
         Ok(None)

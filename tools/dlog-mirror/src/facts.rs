@@ -183,7 +183,7 @@ pub struct Committed {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum MirrorState {
     Absent,
     Mirroring,
     Promoted,
@@ -194,17 +194,17 @@ pub enum State {
     Failed,
 }
 
-impl State {
+impl MirrorState {
     pub fn name(self) -> &'static str {
         match self {
-            State::Absent => "absent",
-            State::Mirroring => "mirroring",
-            State::Promoted => "promoted",
-            State::Conflict => "conflict",
-            State::SourceDeleted => "source_deleted",
-            State::SourceRecreated => "source_recreated",
-            State::Diverged => "diverged",
-            State::Failed => "failed",
+            MirrorState::Absent => "absent",
+            MirrorState::Mirroring => "mirroring",
+            MirrorState::Promoted => "promoted",
+            MirrorState::Conflict => "conflict",
+            MirrorState::SourceDeleted => "source_deleted",
+            MirrorState::SourceRecreated => "source_recreated",
+            MirrorState::Diverged => "diverged",
+            MirrorState::Failed => "failed",
         }
     }
 }
@@ -222,11 +222,11 @@ impl Facts {
 
     /// How a topic's two sides are related, and why it can't be copied if so. `None` if dlog's
     /// topic has nothing to do with this source.
-    pub fn relation(&self, topic: &Topic) -> Option<(State, String)> {
+    pub fn relation(&self, topic: &Topic) -> Option<(MirrorState, String)> {
         let found = |state, why: &str| Some((state, why.to_owned()));
         let Some(cluster) = &self.cluster else {
             return topic.mirrors().and(found(
-                if topic.is_active() { State::Mirroring } else { State::Promoted },
+                if topic.is_active() { MirrorState::Mirroring } else { MirrorState::Promoted },
                 "",
             ));
         };
@@ -239,31 +239,33 @@ impl Facts {
         if (copied_id.is_some() && !topic.is_active())
             || (was_promoted && copied_id.is_none() && topic.source.is_some())
         {
-            return found(State::Promoted, "");
+            return found(MirrorState::Promoted, "");
         }
         let Some(source) = &topic.source else {
             return copied_id.and(found(
-                State::SourceDeleted,
+                MirrorState::SourceDeleted,
                 "the source has deleted it, or hides it from this login",
             ));
         };
         match (copied_id, topic.mirrors()) {
-            (Some(_), _) if self.is_recreated(topic) => {
-                found(State::SourceRecreated, "the source has deleted it, and created it again")
-            }
-            (None, Some(other)) => {
-                found(State::Conflict, &format!("dlog's topic is a copy of another one, {other}"))
-            }
+            (Some(_), _) if self.is_recreated(topic) => found(
+                MirrorState::SourceRecreated,
+                "the source has deleted it, and created it again",
+            ),
+            (None, Some(other)) => found(
+                MirrorState::Conflict,
+                &format!("dlog's topic is a copy of another one, {other}"),
+            ),
             (None, None) if topic.has_had_records() => {
-                found(State::Conflict, "dlog's topic has records from elsewhere")
+                found(MirrorState::Conflict, "dlog's topic has records from elsewhere")
             }
             _ if topic.partitions.len() > source.partitions => {
-                found(State::Conflict, "dlog's topic has more partitions")
+                found(MirrorState::Conflict, "dlog's topic has more partitions")
             }
-            (None, None) => found(State::Absent, ""),
-            (Some(_), _) => topic
-                .divergence()
-                .map_or(found(State::Mirroring, ""), |why| Some((State::Diverged, why))),
+            (None, None) => found(MirrorState::Absent, ""),
+            (Some(_), _) => topic.divergence().map_or(found(MirrorState::Mirroring, ""), |why| {
+                Some((MirrorState::Diverged, why))
+            }),
         }
     }
 
@@ -279,7 +281,7 @@ impl Facts {
             && [source.id.as_bytes(), &[0; 16]].iter().all(|id| kafka_id(id) != copied_id)
     }
 
-    pub fn is(&self, topic: &Topic, state: State) -> bool {
+    pub fn is(&self, topic: &Topic, state: MirrorState) -> bool {
         self.relation(topic).is_some_and(|(found, _)| found == state)
     }
 
@@ -331,9 +333,9 @@ impl Topic {
     }
 
     /// The source's offsets that the copy has yet to get, also those behind an open transaction.
-    pub fn lag(&self, partition: usize, state: State) -> Option<u64> {
+    pub fn lag(&self, partition: usize, state: MirrorState) -> Option<u64> {
         let Partition { source, copy, .. } = &self.partitions[partition];
-        let end = if state == State::Promoted {
+        let end = if state == MirrorState::Promoted {
             self.promoted_end(partition)?
         } else {
             copy.as_ref()?.end

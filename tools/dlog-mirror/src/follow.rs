@@ -1,7 +1,7 @@
 //! `dlog mirror run`: keeps a task for each partition, and follows all else in rounds.
 
 use super::Mirror;
-use super::facts::{Facts, History, State, Topic};
+use super::facts::{Facts, History, MirrorState, Topic};
 use super::partition::{Copying, Goal, RETRY_STOPPED_AFTER};
 use super::plan::{Step, plan};
 use super::steps::send_notes;
@@ -44,7 +44,7 @@ struct Follower {
     /// The source of each name that was seen promoted.
     promoted: BTreeMap<String, String>,
     noted_at: Option<Instant>,
-    told_states: BTreeMap<String, State>,
+    told_states: BTreeMap<String, MirrorState>,
     told_findings: BTreeSet<Subject>,
 }
 
@@ -150,7 +150,7 @@ impl Follower {
         let mut has_started = false;
         for at in 0..facts.topics.len() {
             let topic = &facts.topics[at];
-            if !facts.is(topic, State::Mirroring) && !facts.is(topic, State::Diverged) {
+            if !facts.is(topic, MirrorState::Mirroring) && !facts.is(topic, MirrorState::Diverged) {
                 continue;
             }
             let mut kept = before.remove(&key(topic));
@@ -193,7 +193,7 @@ impl Follower {
         for (name, state) in
             states.iter().filter(|(name, state)| self.told_states.get(*name) != Some(state))
         {
-            if matches!(state, State::Mirroring | State::Promoted) {
+            if matches!(state, MirrorState::Mirroring | MirrorState::Promoted) {
                 progress.note(format!("topic {name}: {}", state.name()));
             }
         }
@@ -205,11 +205,9 @@ impl Follower {
         for finding in
             told.clone().filter(|finding| !self.told_findings.contains(&subject(finding)))
         {
-            progress.note(
-                finding.text(
-                    finding.severity == Severity::Loss || finding.code == State::Failed.name(),
-                ),
-            );
+            progress.note(finding.text(
+                finding.severity == Severity::Loss || finding.code == MirrorState::Failed.name(),
+            ));
         }
         self.told_findings = told.map(subject).collect();
         self.told_states = states;

@@ -1,6 +1,6 @@
 //! `dlog mirror run --once`, and the same without changes: `--dry-run` and `dlog mirror status`.
 
-use super::facts::{Facts, History, Partition, State};
+use super::facts::{Facts, History, MirrorState, Partition};
 use super::partition::{Copying, Goal};
 use super::plan::{Purpose, Step, plan};
 use super::retries::retry;
@@ -41,8 +41,11 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
     }
     let mut facts = mirror.catch_up(first.clone(), began).await?;
     if !mirror.options.dry_run {
-        let notes =
-            facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring)).map(|topic| {
+        let notes = facts
+            .topics
+            .iter()
+            .filter(|topic| facts.is(topic, MirrorState::Mirroring))
+            .map(|topic| {
                 let ends = first.topic(&topic.name).and_then(|first| first.source_ends());
                 let age_ms = ends
                     .filter(|ends| topic.has_reached(ends))
@@ -170,7 +173,7 @@ impl Mirror {
             .iter()
             .enumerate()
             .filter(|(_, topic)| only.is_none_or(|names| names.contains(&topic.name)));
-        let chosen = chosen.filter(|(_, topic)| facts.is(topic, State::Mirroring));
+        let chosen = chosen.filter(|(_, topic)| facts.is(topic, MirrorState::Mirroring));
         let mut all = Vec::from_iter(
             chosen.map(|(at, topic)| (at, Copying::start(self, topic, goal, since))),
         );
@@ -188,7 +191,7 @@ impl Mirror {
 fn unvisited(facts: &Facts) -> Vec<String> {
     let is_new =
         |it: &Partition| it.task.history == History::Unchecked && it.task.failure.is_none();
-    let mirroring = facts.topics.iter().filter(|topic| facts.is(topic, State::Mirroring));
+    let mirroring = facts.topics.iter().filter(|topic| facts.is(topic, MirrorState::Mirroring));
     mirroring
         .filter(|topic| topic.copied_partitions().iter().any(is_new))
         .map(|topic| topic.name.clone())
@@ -200,7 +203,7 @@ fn has_gaps(facts: &Facts) -> bool {
     let partitions = facts
         .topics
         .iter()
-        .filter(|topic| facts.is(topic, State::Mirroring))
+        .filter(|topic| facts.is(topic, MirrorState::Mirroring))
         .flat_map(|it| it.copied_partitions());
     let mut healthy =
         partitions.filter(|it| it.task.history == History::Same && it.task.failure.is_none());

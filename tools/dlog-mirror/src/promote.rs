@@ -1,6 +1,6 @@
 //! `dlog mirror promote`: ends a mirror, so that producers can write to its topics.
 
-use super::facts::{Facts, State, Topic};
+use super::facts::{Facts, MirrorState, Topic};
 use super::once::Report;
 use super::plan::{Options, may_lack_tombstones, plan, promotable};
 use super::steps::send_notes;
@@ -31,8 +31,9 @@ pub async fn prepare(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
         partition.earlier_end = partition.source.map(|source| source.high_watermark);
     }
     // A comparison takes long, and needs only the records that are there already.
-    let is_doubtful =
-        |topic: &Topic| facts.is(topic, State::Mirroring) && may_lack_tombstones(&facts, topic);
+    let is_doubtful = |topic: &Topic| {
+        facts.is(topic, MirrorState::Mirroring) && may_lack_tombstones(&facts, topic)
+    };
     let doubtful = Vec::from_iter(
         facts.topics.iter().filter(|topic| is_doubtful(topic)).map(|it| it.name.clone()),
     );
@@ -42,7 +43,7 @@ pub async fn prepare(mirror: &Arc<Mirror>) -> anyhow::Result<Report> {
     let late = facts
         .topics
         .iter()
-        .filter(|it| it.attempts.differences.is_none() && facts.is(it, State::Mirroring));
+        .filter(|it| it.attempts.differences.is_none() && facts.is(it, MirrorState::Mirroring));
     let late =
         Vec::from_iter(late.filter(|it| may_lack_tombstones(&facts, it)).map(|it| it.name.clone()));
     if !late.is_empty() {
@@ -147,12 +148,12 @@ pub async fn finish(
             .copy
             .iter_mut()
             .for_each(|copy| _ = copy.config.insert(PROMOTED.to_owned(), "true".to_owned()));
-        verdict.states[at] = State::Promoted;
+        verdict.states[at] = MirrorState::Promoted;
     }
     let promoted = facts
         .topics
         .iter()
-        .filter(|topic| topic.mirrors().is_some() && facts.is(topic, State::Promoted));
+        .filter(|topic| topic.mirrors().is_some() && facts.is(topic, MirrorState::Promoted));
     let targets = Vec::from_iter(promoted.flat_map(Topic::targets));
     let confirmed = Result::<(), _>::from_iter(
         together(targets.iter().map(|it| admin.confirm_source(it))).await,

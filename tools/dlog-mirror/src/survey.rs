@@ -1,7 +1,8 @@
 //! Asks both sides for the [`Facts`].
 
 use super::facts::{
-    Committed, CopyTopic, Facts, Group, GroupCopy, Groups, Partition, SourceTopic, State, Topic,
+    Committed, CopyTopic, Facts, Group, GroupCopy, Groups, MirrorState, Partition, SourceTopic,
+    Topic,
 };
 use super::plan::Purpose;
 use super::reader::{Reader, digests};
@@ -300,7 +301,7 @@ impl Mirror {
         let mut groups =
             source_groups(facts, &self.source, &metadata, &self.options.selection, is_final).await;
         let copied = facts.topics.iter().filter(|it| {
-            [State::Absent, State::Mirroring, State::Promoted]
+            [MirrorState::Absent, MirrorState::Mirroring, MirrorState::Promoted]
                 .iter()
                 .any(|state| facts.is(it, *state))
         });

@@ -1,6 +1,6 @@
 //! [`Verdict`]: everything that a copy lacks, that is unknown, or that was passed over.
 
-use super::facts::State;
+use super::facts::MirrorState;
 use std::ops::Range;
 
 /// The most names in one message.
@@ -9,7 +9,7 @@ const NAMES_MAX: usize = 10;
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
     /// One for each topic of the facts.
-    pub states: Vec<State>,
+    pub states: Vec<MirrorState>,
     /// The groups that have offsets in topics that are copied.
     pub groups: Vec<(String, GroupState)>,
     pub findings: Vec<Finding>,
@@ -91,7 +91,7 @@ impl Finding {
     /// A topic is not copied in this state.
     pub fn stopped(
         topic: &str,
-        state: State,
+        state: MirrorState,
         severity: Severity,
         cause: String,
         next: String,
@@ -154,7 +154,8 @@ impl Verdict {
     /// Makes this the verdict on switching the source off. All that still depends on it is then a
     /// loss.
     pub fn demand_promoted(&mut self, names: impl Iterator<Item = String>) {
-        for (name, state) in names.zip(&self.states).filter(|(_, state)| **state != State::Promoted)
+        for (name, state) in
+            names.zip(&self.states).filter(|(_, state)| **state != MirrorState::Promoted)
         {
             let detail = format!("topic {name} is not promoted ({})", state.name());
             let next = "copy and promote it, or leave it out with --exclude";

@@ -2,7 +2,7 @@
 
 mod comparison;
 
-use super::facts::{Difference, Facts, State, Topic};
+use super::facts::{Difference, Facts, MirrorState, Topic};
 use super::once::Report;
 use super::reader::{Digest, Reader, digests};
 use super::retries::{PAUSES, pause};
@@ -30,13 +30,16 @@ pub async fn run(mirror: &Arc<Mirror>) -> anyhow::Result<(Report, BTreeMap<Strin
     let mut facts = mirror.catch_up(facts, Instant::now()).await?;
     let records = compare(mirror, &mut facts, |_| true).await;
     let mut report = Report::of(facts, mirror);
-    for finding in
-        report.verdict.findings.iter_mut().filter(|finding| finding.code == State::Conflict.name())
+    for finding in report
+        .verdict
+        .findings
+        .iter_mut()
+        .filter(|finding| finding.code == MirrorState::Conflict.name())
     {
         // A topic that is no mirror may still have all records, such as a restored one.
         let topic = finding.topic.as_ref().and_then(|name| report.facts.topic(name));
         let is_whole = |topic: &Topic| {
-            (0..topic.partitions.len()).all(|at| topic.lag(at, State::Conflict) == Some(0))
+            (0..topic.partitions.len()).all(|at| topic.lag(at, MirrorState::Conflict) == Some(0))
         };
         if topic.is_some_and(is_whole) {
             finding.severity = Severity::Warning;

@@ -5,7 +5,7 @@ use crate::candidate::{holders, unsupported_in};
 use crate::error::{Code, Result, unsupported};
 use crate::{SchemaRegistry, settings, subject};
 use dlog_client::{Client, ErrorCode};
-use dlog_format::schemas::topic::{Key, State, View};
+use dlog_format::schemas::topic::{Key, RegistryState, View};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The group in which Confluent's registry and Karapace elect their leader.
@@ -94,7 +94,7 @@ async fn check_stopped(client: &Client) -> Result<()> {
     Ok(())
 }
 
-fn survey(state: &State) -> Result<Adopted> {
+fn survey(state: &RegistryState) -> Result<Adopted> {
     // Serializers would choose other subjects without them.
     if state.settings().any(|(key, _)| matches!(key, Key::Association(_))) {
         return unsupported(

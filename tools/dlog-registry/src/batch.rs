@@ -10,7 +10,7 @@ use dlog_client::{ClusterId, Header, Offset, Record, TimestampMs, TopicId};
 use dlog_core::registry::PLACE_HEADER;
 use dlog_format::cli::runtime::random;
 use dlog_format::schemas::Registered;
-use dlog_format::schemas::topic::{FLOOR, Key, State};
+use dlog_format::schemas::topic::{FLOOR, Key, RegistryState};
 use dlog_schema::Kind;
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
@@ -55,7 +55,7 @@ pub struct Batch {
 pub struct Place<'a> {
     pub cluster: Option<ClusterId>,
     pub name: &'a str,
-    pub state: &'a State,
+    pub state: &'a RegistryState,
 }
 
 impl Place<'_> {
@@ -182,7 +182,7 @@ impl Place<'_> {
 
 /// The floor that has to come with an import. The registry that gave the id may have given higher
 /// ones, which aren't imported. And a floor only keeps its own id from being given by chance.
-pub fn floor_for_import(state: &State, id: u32) -> Result<Option<Registered>> {
+pub fn floor_for_import(state: &RegistryState, id: u32) -> Result<Option<Registered>> {
     let (least, most) = SKIPPED_IDS.into_inner();
     // The floor goes further than it has to, so that the next imports needn't move it.
     let beyond = id_after(id, random().u32(2 * least..=most)).ok();

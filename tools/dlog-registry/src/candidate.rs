@@ -12,7 +12,7 @@ use crate::parser::{Outcome, Parser, Prepared, Task};
 use crate::settings::{self, IMPORT, Rules};
 use crate::subject;
 use dlog_core::limits::MIB;
-use dlog_format::schemas::topic::{State, View};
+use dlog_format::schemas::topic::{RegistryState, View};
 use dlog_format::schemas::{Name, Reference, Registered};
 use dlog_schema::{Kind, Schema, limits};
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ impl Candidate {
         &mut self,
         parser: &dyn Parser,
         view: &View,
-        question: impl Fn(&Candidate, &State) -> Result<Step<T>>,
+        question: impl Fn(&Candidate, &RegistryState) -> Result<Step<T>>,
     ) -> Result<T> {
         loop {
             let (work, tasks) = {
@@ -87,7 +87,7 @@ impl Candidate {
     }
 
     /// Finds the versions that -1 stands for, and forgets what no longer holds.
-    fn pin(&mut self, state: &State) {
+    fn pin(&mut self, state: &RegistryState) {
         let mut sent = self.sent.clone();
         sent.subject = Some(self.subject.clone());
         let pin = |reference: &Reference| {
@@ -109,13 +109,13 @@ impl Candidate {
         }
     }
 
-    fn basis_in(&self, state: &State) -> Result<(Schema, Rules)> {
+    fn basis_in(&self, state: &RegistryState) -> Result<(Schema, Rules)> {
         let schema = state.resolve(&self.pinned).map_err(|why| Code::InvalidSchema.refusal(why))?;
         Ok((schema, Rules::of(state, &self.subject)))
     }
 
     /// The first of the work, and its tasks after the one that prepares the candidate.
-    fn batch(&mut self, state: &State, all: Vec<Work>) -> Result<(Vec<Work>, Vec<Task>)> {
+    fn batch(&mut self, state: &RegistryState, all: Vec<Work>) -> Result<(Vec<Work>, Vec<Task>)> {
         let (schema, Rules { level, policy, validates, .. }) =
             self.basis.insert(self.basis_in(state)?).clone();
         let mut work = Vec::new();
@@ -146,7 +146,7 @@ impl Candidate {
     }
 
     /// The id that it asks for, if its subject's mode allows that.
-    fn imported_id(&self, state: &State) -> Option<u32> {
+    fn imported_id(&self, state: &RegistryState) -> Option<u32> {
         if settings::mode(state, Some(&self.subject)) == IMPORT { self.sent.id } else { None }
     }
 
@@ -185,7 +185,7 @@ impl Candidate {
     }
 
     /// The versions that its subject's level compares it with, the newest first.
-    pub fn predecessors<'a>(&self, state: &'a State) -> Vec<&'a Arc<Registered>> {
+    pub fn predecessors<'a>(&self, state: &'a RegistryState) -> Vec<&'a Arc<Registered>> {
         let count =
             if Rules::of(state, &self.subject).level.is_transitive { usize::MAX } else { 1 };
         state
@@ -199,7 +199,7 @@ impl Candidate {
     /// Why it is incompatible with these versions: the differences from the first one that has any.
     pub fn differences(
         &self,
-        state: &State,
+        state: &RegistryState,
         versions: &[&Arc<Registered>],
     ) -> Step<Result<Vec<String>>> {
         let level = Rules::of(state, &self.subject).level;
@@ -238,7 +238,7 @@ impl Candidate {
     }
 
     /// Refuses what only an existing version may have.
-    pub fn check_new(&self, state: &State) -> Result<()> {
+    pub fn check_new(&self, state: &RegistryState) -> Result<()> {
         let flaw = self.prepared.as_ref().and_then(|prepared| prepared.flaw.as_ref());
         // Earlier versions and other registries have taken more, and their producers must go on.
         let is_stored =

@@ -6,7 +6,7 @@ use crate::{Host, SchemaRegistry};
 use dlog_client::v1::TopicDescription;
 use dlog_client::{Client, Error, ErrorCode, NewTopic, Offset};
 use dlog_core::{copy, text};
-use dlog_format::schemas::topic::State;
+use dlog_format::schemas::topic::RegistryState;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
@@ -38,7 +38,7 @@ impl SchemaRegistry {
         }
     }
 
-    pub(crate) fn place<'a>(&'a self, client: &Client, state: &'a State) -> Place<'a> {
+    pub(crate) fn place<'a>(&'a self, client: &Client, state: &'a RegistryState) -> Place<'a> {
         Place { cluster: client.cluster_id(), name: self.topic().name(), state }
     }
 
@@ -46,7 +46,7 @@ impl SchemaRegistry {
     pub(crate) async fn change<T>(
         &self,
         client: &Client,
-        judge: impl Fn(&State) -> Result<(Vec<Edit>, T)>,
+        judge: impl Fn(&RegistryState) -> Result<(Vec<Edit>, T)>,
     ) -> Result<T> {
         let mut change = self.begin(client);
         loop {

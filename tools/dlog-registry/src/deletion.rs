@@ -5,13 +5,13 @@ use crate::batch::Edit;
 use crate::error::{Code, Result};
 use crate::{settings, subject};
 use dlog_format::schemas::Registered;
-use dlog_format::schemas::topic::{Key, State};
+use dlog_format::schemas::topic::{Key, RegistryState};
 use serde_json::json;
 use std::sync::Arc;
 
 /// Also returns the number of the version, which is by default the newest.
 pub fn of_version(
-    state: &State,
+    state: &RegistryState,
     subject: &str,
     number: Option<u32>,
     is_permanent: bool,
@@ -37,7 +37,7 @@ pub fn of_version(
 /// Also returns the numbers of its versions. A permanent deletion takes its config and its mode
 /// along.
 pub fn of_subject(
-    state: &State,
+    state: &RegistryState,
     subject: &str,
     is_permanent: bool,
 ) -> Result<(Vec<Edit>, Vec<u32>)> {
@@ -81,7 +81,7 @@ pub fn tombstone(version: &Registered) -> Edit {
 /// A softly deleted schema needs its references too: with others in their place, its id would
 /// mean another schema.
 pub fn check_unreferenced(
-    state: &State,
+    state: &RegistryState,
     deleted: &[&Arc<Registered>],
     is_permanent: bool,
 ) -> Result<()> {

@@ -3,7 +3,7 @@
 use crate::batch::Edit;
 use crate::error::{Code, Result, unsupported};
 use crate::subject;
-use dlog_format::schemas::topic::{Key, State};
+use dlog_format::schemas::topic::{Key, RegistryState};
 use dlog_schema::JsonPolicy;
 use serde_json::{Map, Value, json};
 use std::fmt;
@@ -77,7 +77,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    pub fn of(state: &State, subject: &str) -> Rules {
+    pub fn of(state: &RegistryState, subject: &str) -> Rules {
         let config = inherited(state, Some(subject));
         let level = config.get(LEVEL).and_then(Value::as_str).and_then(|text| text.parse().ok());
         Rules {
@@ -103,7 +103,7 @@ pub fn is_blank(value: &Value) -> bool {
     }
 }
 
-pub fn own_config(state: &State, subject: Option<&str>) -> Option<Config> {
+pub fn own_config(state: &RegistryState, subject: Option<&str>) -> Option<Config> {
     let mut config = state.setting(&Key::Config(subject.map(str::to_owned)))?.clone();
     // Confluent's registry also stores where and when it wrote the record.
     config.retain(|name, value| {
@@ -112,7 +112,7 @@ pub fn own_config(state: &State, subject: Option<&str>) -> Option<Config> {
     Some(config)
 }
 
-fn inherited(state: &State, subject: Option<&str>) -> Config {
+fn inherited(state: &RegistryState, subject: Option<&str>) -> Config {
     let context = subject.map(|subject| subject::qualified(subject::split(subject).0, ""));
     [None, context.as_deref(), subject]
         .into_iter()
@@ -122,7 +122,7 @@ fn inherited(state: &State, subject: Option<&str>) -> Config {
 }
 
 /// With what it inherits, and with the default level.
-pub fn config(state: &State, subject: Option<&str>) -> Config {
+pub fn config(state: &RegistryState, subject: Option<&str>) -> Config {
     let mut config = inherited(state, subject);
     config.entry(LEVEL).or_insert(json!("BACKWARD"));
     config
@@ -137,7 +137,7 @@ pub fn unsupported_in(config: &Config) -> Option<&'static str> {
 }
 
 /// The subject that an adopted alias stands for, or else the same.
-pub fn target(state: &State, subject: &str) -> String {
+pub fn target(state: &RegistryState, subject: &str) -> String {
     let alias = state
         .setting(&Key::Config(Some(subject.to_owned())))
         .and_then(|it| it.get("alias")?.as_str());
@@ -187,7 +187,11 @@ fn with_subject(subject: Option<&str>, members: Config) -> Value {
 }
 
 /// Members that the request lacks stay as they are.
-pub fn set_config(state: &State, subject: Option<&str>, checked: &Config) -> Result<Vec<Edit>> {
+pub fn set_config(
+    state: &RegistryState,
+    subject: Option<&str>,
+    checked: &Config,
+) -> Result<Vec<Edit>> {
     check_changeable(state, subject)?;
     let old = own_config(state, subject);
     let mut config = old.clone().unwrap_or_default();
@@ -200,12 +204,12 @@ pub fn set_config(state: &State, subject: Option<&str>, checked: &Config) -> Res
 }
 
 /// Also returns the config that was in force.
-pub fn delete_config(state: &State, subject: Option<&str>) -> Result<(Vec<Edit>, Config)> {
+pub fn delete_config(state: &RegistryState, subject: Option<&str>) -> Result<(Vec<Edit>, Config)> {
     check_changeable(state, subject)?;
     Ok((removal(state, Key::Config(subject.map(str::to_owned)), "config")?, config(state, subject)))
 }
 
-fn removal(state: &State, key: Key, what: &str) -> Result<Vec<Edit>> {
+fn removal(state: &RegistryState, key: Key, what: &str) -> Result<Vec<Edit>> {
     match (state.setting(&key), &key) {
         (Some(_), _) => Ok(vec![Edit::Tombstone(key)]),
         (None, Key::Config(Some(subject)) | Key::Mode(Some(subject))) => {
@@ -220,11 +224,11 @@ pub const IMPORT: &str = "IMPORT";
 /// Confluent's registry has this global mode, which counts before those of subjects.
 const OVERRIDE: &str = "READONLY_OVERRIDE";
 
-pub fn own_mode<'a>(state: &'a State, subject: Option<&str>) -> Option<&'a str> {
+pub fn own_mode<'a>(state: &'a RegistryState, subject: Option<&str>) -> Option<&'a str> {
     state.setting(&Key::Mode(subject.map(str::to_owned)))?.get("mode")?.as_str()
 }
 
-pub fn mode<'a>(state: &'a State, subject: Option<&str>) -> &'a str {
+pub fn mode<'a>(state: &'a RegistryState, subject: Option<&str>) -> &'a str {
     let global = own_mode(state, None);
     global
         .filter(|mode| *mode == OVERRIDE)
@@ -234,7 +238,7 @@ pub fn mode<'a>(state: &'a State, subject: Option<&str>) -> &'a str {
 }
 
 /// Refuses a change of a subject, or of the global config, that is read-only.
-pub fn check_changeable(state: &State, subject: Option<&str>) -> Result<()> {
+pub fn check_changeable(state: &RegistryState, subject: Option<&str>) -> Result<()> {
     subject.map_or(Ok(()), subject::check_writable)?;
     let mode = mode(state, subject);
     if [READ_WRITE, IMPORT].contains(&mode) {
@@ -258,7 +262,7 @@ pub fn checked_mode(request: &Config) -> Result<String> {
 }
 
 pub fn set_mode(
-    state: &State,
+    state: &RegistryState,
     subject: Option<&str>,
     new: &str,
     is_forced: bool,
@@ -286,7 +290,7 @@ pub fn set_mode(
 }
 
 /// Also returns the mode that was in force.
-pub fn delete_mode(state: &State, subject: Option<&str>) -> Result<(Vec<Edit>, String)> {
+pub fn delete_mode(state: &RegistryState, subject: Option<&str>) -> Result<(Vec<Edit>, String)> {
     subject.map_or(Ok(()), subject::check_writable)?;
     Ok((
         removal(state, Key::Mode(subject.map(str::to_owned)), "mode")?,

@@ -1,7 +1,7 @@
 //! The names of subjects, and their contexts: `:.eu:orders-value` is in the context `.eu`.
 
 use crate::error::{Code, Result, unsupported};
-use dlog_format::schemas::topic::{FLOOR, State};
+use dlog_format::schemas::topic::{FLOOR, RegistryState};
 use dlog_format::schemas::{Name, Registered};
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub fn check_writable(subject: &str) -> Result<()> {
 /// # Errors
 /// If it has none.
 pub fn versions<'a>(
-    state: &'a State,
+    state: &'a RegistryState,
     subject: &str,
     with_deleted: bool,
 ) -> Result<Vec<&'a Arc<Registered>>> {
@@ -63,7 +63,7 @@ pub fn versions<'a>(
 
 /// Without a number it is the newest.
 pub fn version<'a>(
-    state: &'a State,
+    state: &'a RegistryState,
     subject: &str,
     number: Option<u32>,
     with_deleted: bool,
@@ -84,7 +84,10 @@ pub fn name_of(version: &Registered) -> Name {
 
 /// The versions that refer to one of `targets`, which are of one subject. Some may be softly
 /// deleted.
-pub fn referrers<'a>(state: &'a State, targets: &[&Arc<Registered>]) -> Vec<&'a Arc<Registered>> {
+pub fn referrers<'a>(
+    state: &'a RegistryState,
+    targets: &[&Arc<Registered>],
+) -> Vec<&'a Arc<Registered>> {
     let names = std::collections::BTreeSet::from_iter(targets.iter().map(|it| name_of(it)));
     let refers = |it: &&Arc<Registered>| {
         it.references().iter().any(|reference| names.contains(&it.name_of(reference)))

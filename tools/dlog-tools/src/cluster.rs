@@ -7,9 +7,9 @@ mod defaults;
 mod finish_upgrade;
 
 use super::access;
-use crate::backup::create;
-use crate::backup::restore;
 use anyhow::Context;
+use dlog_backup::create;
+use dlog_backup::restore;
 use dlog_client::v1::HealthResponse;
 use dlog_client::{Client, ErrorCode};
 use dlog_core::text::{escape, escape_lines};

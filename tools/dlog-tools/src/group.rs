@@ -7,8 +7,8 @@ mod seek;
 
 pub use seek::SeekArgs;
 
+use super::confirm;
 use super::each::{self, each};
-use super::{confirm, queue_losses};
 use anyhow::{Context, bail};
 use dlog_client::{Admin, Client};
 use dlog_core::TopicName;
@@ -17,6 +17,7 @@ use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::Exit;
 use dlog_format::out;
+use dlog_format::queue_losses;
 use dlog_format::show::{self, table};
 use losses::Losses;
 use members::Waiting;
@@ -174,7 +175,7 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         let described = client.admin().describe_group(group).await;
         let described =
             described.with_context(|| format!("can't describe group {}", escape(group)))?;
-        found.push((described, Waiting::of(&client.admin(), group).await));
+        found.push((described, Waiting::find(&client.admin(), group).await));
         Ok(())
     });
     let exit = exit.await?;

@@ -4,7 +4,6 @@
 pub mod access;
 pub mod apply;
 pub mod audit;
-pub mod backup;
 pub mod bench;
 pub mod cert;
 pub mod cluster;
@@ -24,9 +23,7 @@ pub mod offsets;
 pub mod partition;
 pub mod placement;
 pub mod produce;
-pub mod progress;
 pub mod queue;
-pub mod queue_losses;
 pub mod schema;
 pub mod tier;
 pub mod token;

@@ -6,9 +6,9 @@ mod report;
 
 pub use args::MirrorCommand;
 
-use super::backup::selection;
 use super::confirm;
 use args::{CheckArgs, PromoteArgs, RunArgs, SourceArgs, StatusArgs};
+use dlog_backup::selection;
 use dlog_format::cli::runtime;
 use dlog_format::cli::signals::StopSignals;
 use dlog_format::exit::{Exit, ExitError};

@@ -14,7 +14,6 @@ pub mod reader;
 pub mod stamp;
 pub mod transaction;
 
-use super::progress::{Counted, Progress};
 use advice::Invocation;
 use anyhow::Context;
 use bytes::Bytes;
@@ -25,6 +24,7 @@ use dlog_core::codec::UnknownCodec;
 use dlog_core::limits::{BATCH_BYTES_MAX, BATCH_BYTES_MIN};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::progress::{Counted, Progress};
 use dlog_format::records::pick::Pointer;
 use dlog_format::records::ranges::Ranges;
 use dlog_format::records::time::Unit;

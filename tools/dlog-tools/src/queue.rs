@@ -9,7 +9,7 @@ mod listing;
 mod work;
 
 use super::each::{self, each};
-use super::{confirm, group, queue_losses};
+use super::{confirm, group};
 use anyhow::Context;
 use dlog_client::queue::{QueueDescription, Verdict};
 use dlog_client::{Admin, Error, v1};
@@ -19,6 +19,7 @@ use dlog_core::text::{self, escape};
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::queue_losses;
 use dlog_format::queue_settings::StoredSettings;
 use dlog_format::records::range::From;
 use dlog_format::retries::{Pauses, Retries};

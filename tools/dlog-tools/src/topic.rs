@@ -8,8 +8,8 @@ pub(super) mod risks;
 pub(super) mod tables;
 mod trim;
 
+use super::confirm;
 use super::each::{self, each};
-use super::{confirm, queue_losses};
 use anyhow::Context;
 use dlog_client::{Admin, TopicId};
 use dlog_client::{Client, NewTopic};
@@ -19,6 +19,7 @@ use dlog_core::{TopicName, inherited};
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::{ClientArgs, Output, runtime, similar};
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::queue_losses;
 use dlog_format::show::{self, table};
 use dlog_format::{out, units};
 use std::collections::BTreeMap;

@@ -13,9 +13,9 @@ use dlog_core::grant::EVERY_USER;
 use dlog_format::cli::args::{Confirm, ShowArgs};
 use dlog_format::cli::runtime;
 use dlog_format::exit::{Exit, ExitError};
+use dlog_format::users::User;
 use dlog_format::{out, units};
 use serde_json::{Value, json};
-use show::User;
 
 #[derive(clap::Subcommand, Debug)]
 pub enum UserCommand {
@@ -254,7 +254,7 @@ async fn list(args: ShowArgs) -> anyhow::Result<Exit> {
     let users = User::all(&all);
     if args.output.is_json() {
         out::json(
-            &json!({"closed": all.closed, "users": Value::from_iter(users.iter().map(User::json))}),
+            &json!({"closed": all.closed, "users": Value::from_iter(users.iter().map(show::user_json))}),
         )?;
     } else {
         out::print(&show::users_text(&users))?;
@@ -283,9 +283,9 @@ async fn describe(args: DescribeArgs) -> anyhow::Result<Exit> {
         users.iter().find(|user| user.name == name).cloned().unwrap_or_else(|| User::named(name))
     };
     if args.show.output.is_json() {
-        out::json(&find(&args.user).json())?;
+        out::json(&show::user_json(&find(&args.user)))?;
     } else {
-        out::print(&find(&args.user).text(&find(EVERY_USER)))?;
+        out::print(&show::user_text(&find(&args.user), &find(EVERY_USER)))?;
     }
     Ok(Exit::Done)
 }

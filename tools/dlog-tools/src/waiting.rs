@@ -1,10 +1,10 @@
 //! Waits for a slow change. Shows a progress bar on a terminal while bytes are copied, and
 //! otherwise prints status lines with an estimate.
 
-use super::progress::Progress;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_format::cli::ClientArgs;
 use dlog_format::cli::args::WAIT_DEFAULT;
+use dlog_format::progress::Progress;
 use dlog_format::{out, units};
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};

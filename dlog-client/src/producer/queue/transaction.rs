@@ -35,7 +35,9 @@ impl<W: Caller> PartitionQueue<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Found, Output, PartitionQueueOptions, Placed, QueuedRecords, Refused};
+    use super::super::{
+        FoundLeader, Output, PartitionQueueOptions, Placed, QueuedRecords, Refused,
+    };
     use super::*;
     use dlog_core::{
         BatchHeader, Codec, MonotonicTime, NodeId, Offset, ProducerId, Record, TimestampMs,
@@ -61,7 +63,7 @@ mod tests {
             stops: None,
         });
         queue.begin_transaction(epoch(7, 5));
-        queue.found(NOW, Ok(Found { link: 1, node: NodeId(1), id: None }));
+        queue.found(NOW, Ok(FoundLeader { link: 1, node: NodeId(1), id: None }));
         queue
     }
 

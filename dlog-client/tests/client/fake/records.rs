@@ -1,6 +1,6 @@
 //! Records in and out of the fake: the service `dlog.v1.Log`.
 
-use super::{Action, Node, State};
+use super::{Action, FakeCluster, Node};
 use dlog_core::{BatchHeader, ErrorCode, ErrorDetail, PartitionIndex};
 use dlog_protocol::v1::{self, log_server::Log};
 use dlog_protocol::{ConsumeInput, ListOffsetsInput, ProduceInput, status};
@@ -155,7 +155,7 @@ type Answers = mpsc::UnboundedSender<Result<v1::ConsumeResponse, Status>>;
 
 impl Node {
     /// Up to where this node has its logs.
-    fn has(&self, state: &State) -> u64 {
+    fn has(&self, state: &FakeCluster) -> u64 {
         state.has.get(&self.id).copied().unwrap_or(u64::MAX)
     }
 

@@ -13,7 +13,7 @@ use crate::cli::stopped_node::StoppedNode;
 use anyhow::{Context, bail, ensure};
 use dlog_core::{LogId, ShardId, text};
 use dlog_format::out;
-use dlog_node::base::clock::wall_clock;
+use dlog_node_runtime::base::clock::wall_clock;
 use dlog_recovery::{Choices, Plan, Report, make_durable, survey};
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_storage::directory::identity::{self, FROZEN_FILE, IDENTITY_FILE};

@@ -1,12 +1,12 @@
 //! Prints the plan of a recovery, and what to do next.
 
 use super::RecoverArgs;
+use dlog_backup::selection::list;
 use dlog_core::LogId;
 use dlog_format::out;
 use dlog_format::show::table;
-use dlog_node::base::names::name_of_log;
+use dlog_node_runtime::base::names::name_of_log;
 use dlog_recovery::{Action, Choices, LogPlan, Plan};
-use dlog_tools::backup::selection::list;
 use serde_json::{Value, json};
 
 pub enum Outcome {

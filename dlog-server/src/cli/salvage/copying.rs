@@ -1,10 +1,10 @@
 //! Writes the file of one partition from what its replicas have left.
 
+use dlog_backup::missing::Why;
+use dlog_backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
 use dlog_recovery::salvage::{Merged, Part};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_storage::OsDisk;
-use dlog_tools::backup::missing::Why;
-use dlog_tools::backup::{BatchWriter, Gap, TopicFile, Unconfirmed};
 
 /// Fills the file, and adds it to the topic as its next partition.
 pub fn copy(

@@ -2,6 +2,7 @@
 
 use crate::cli::stopped_node::StoppedNode;
 use anyhow::{Context, bail, ensure};
+use dlog_backup::TopicFile;
 use dlog_core::limits::SHARDS_MAX;
 use dlog_core::{ClusterId, LogId, LogIndex, NodeId, ShardId, copy};
 use dlog_format::out;
@@ -12,7 +13,6 @@ use dlog_replication::catalogue::{REPLICAS_DEFAULT, TopicInfo};
 use dlog_storage::OsDisk;
 use dlog_storage::directory::identity;
 use dlog_storage::inspect::ShardRemains;
-use dlog_tools::backup::TopicFile;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -83,7 +83,7 @@ impl Remains {
         for (directory, shard) in self.shards() {
             all.extend(Source::all_in((&directory.name, &directory.node.disk, shard), log, true)?);
         }
-        Ok(Merged::of(all))
+        Ok(Merged::merge(all))
     }
 
     /// The newest stored catalogue. Fails for survivors that were recovered apart.

@@ -7,6 +7,7 @@ mod order;
 mod topics;
 
 use anyhow::{bail, ensure};
+use dlog_backup::{Extent, Meter, NewBackup, TopicFile, concurrent, selection};
 use dlog_core::text::quote;
 use dlog_core::{Offset, TopicId, TopicName};
 use dlog_format::cli::{Output, runtime};
@@ -15,7 +16,6 @@ use dlog_format::show::table;
 use dlog_format::{out, units};
 use dlog_replication::catalogue::REPLICAS_DEFAULT;
 use dlog_store::{Credentials, Location, ObjectStore};
-use dlog_tools::backup::{Extent, Meter, NewBackup, TopicFile, concurrent, selection};
 use order::HistoryId;
 use serde_json::{Value, json};
 use std::ops::Range;

@@ -5,7 +5,7 @@ use super::{Consumer, Progress};
 use dlog_consensus::Role;
 use dlog_core::Offset;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome};
-use dlog_node::base::errors::out_of_range;
+use dlog_node_runtime::base::errors::out_of_range;
 use tokio::time::Instant;
 
 impl Consumer {

@@ -6,7 +6,7 @@ use crate::grpc::status::to_status;
 use bytes::Bytes;
 use dlog_core::limits::GRPC_STREAM_WINDOW_BYTES;
 use dlog_node::api::NodeContext;
-use dlog_node::base::errors::{no_memory, too_slow};
+use dlog_node_runtime::base::errors::{no_memory, too_slow};
 use dlog_protocol::v1::{ProduceRequest, ProduceResponse};
 use std::time::Duration;
 use tokio::sync::mpsc;

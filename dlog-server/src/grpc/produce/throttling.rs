@@ -3,7 +3,7 @@
 use super::receiving::{self, Answers, Next};
 use crate::grpc::messages::Messages;
 use dlog_node::api::NodeContext;
-use dlog_node::auth::{Caller, Direction};
+use dlog_node_runtime::auth::{Caller, Direction};
 use dlog_protocol::v1::ProduceResponse;
 use futures_util::FutureExt;
 use std::time::Duration;

@@ -107,7 +107,7 @@ mod tests {
             advertise: Some(given(advertise)),
             ..ServeArgs::default()
         };
-        let pairs = Network::of(&args, None)?.clients;
+        let pairs = Network::from_args(&args, None)?.clients;
         Ok(pairs.into_iter().map(|pair| (pair.listen.to_string(), pair.advertise)).collect())
     }
 

@@ -4,9 +4,9 @@ use super::client_listeners::{is_named, pair, to_listen_on};
 use super::{ServeArgs, without_tls};
 use anyhow::{bail, ensure};
 use dlog_format::addresses::{Address, check_host_port, parse_initial_cluster};
-use dlog_node::base::certificates::Certificates;
-use dlog_node::base::config::ClientListener;
-use dlog_node::base::listen_on::{ListenOn, is_local};
+use dlog_node_runtime::base::certificates::Certificates;
+use dlog_node_runtime::base::config::ClientListener;
+use dlog_node_runtime::base::listen_on::{ListenOn, is_local};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
 
@@ -30,7 +30,10 @@ impl Network {
     ///
     /// # Errors
     /// Names the setting, its value and what is allowed.
-    pub fn of(args: &ServeArgs, certificates: Option<&Certificates>) -> anyhow::Result<Network> {
+    pub fn from_args(
+        args: &ServeArgs,
+        certificates: Option<&Certificates>,
+    ) -> anyhow::Result<Network> {
         let initial_cluster = args
             .initial_cluster
             .as_deref()

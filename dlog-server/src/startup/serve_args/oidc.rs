@@ -1,7 +1,7 @@
 //! The flags of an identity provider.
 
 use anyhow::{bail, ensure};
-use dlog_node::base::oidc::OidcConfig;
+use dlog_node_runtime::base::oidc::OidcConfig;
 use std::path::PathBuf;
 
 #[derive(clap::Args, Debug, Default, Clone, PartialEq)]

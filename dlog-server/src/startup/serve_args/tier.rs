@@ -2,7 +2,7 @@
 
 use super::parsed;
 use dlog_format::units;
-use dlog_node::base::config::TierConfig;
+use dlog_node_runtime::base::config::TierConfig;
 use dlog_store::{Credentials, Location};
 
 #[derive(clap::Args, Debug, Default, Clone)]

@@ -4,7 +4,7 @@
 use super::ServeArgs;
 use super::client_listeners::{Pair, is_named};
 use anyhow::{bail, ensure};
-use dlog_node::base::config::WithoutTls;
+use dlog_node_runtime::base::config::WithoutTls;
 
 /// Removes the names that have had their effect, since those are refused in other places.
 ///

@@ -17,7 +17,7 @@ pub(super) struct NameChange {
     pub(super) changes: Vec<(String, Option<Node>)>,
 }
 
-pub(super) struct State {
+pub(super) struct DiskContents {
     pub(super) options: SimDiskOptions,
     pub(super) random: fastrand::Rng,
     pub(super) inodes: BTreeMap<u64, Inode>,
@@ -50,9 +50,9 @@ pub(super) fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
-impl State {
-    pub(super) fn new(options: SimDiskOptions) -> State {
-        State {
+impl DiskContents {
+    pub(super) fn new(options: SimDiskOptions) -> DiskContents {
+        DiskContents {
             options,
             random: fastrand::Rng::with_seed(options.seed),
             inodes: BTreeMap::new(),

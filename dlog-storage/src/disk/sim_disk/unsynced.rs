@@ -1,7 +1,7 @@
 //! [`Unsynced`]: lists the changes that a power loss may undo, so that a test can try every
 //! combination.
 
-use super::state::{Node, State};
+use super::state::{DiskContents, Node};
 use super::{LoseUnsynced, SimDisk};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -60,13 +60,13 @@ impl SimDisk {
     pub fn fork(&self, seed: u64) -> SimDisk {
         let state = self.lock();
         let options = super::SimDiskOptions { seed, ..state.options };
-        let mut forked = State {
+        let mut forked = DiskContents {
             inodes: state.inodes.clone(),
             next_inode: state.next_inode,
             names: state.names.clone(),
             durable_names: state.durable_names.clone(),
             pending: state.pending.clone(),
-            ..State::new(options)
+            ..DiskContents::new(options)
         };
         forked.options.lose_unsynced = LoseUnsynced::Nothing;
         forked.crash();
@@ -75,7 +75,7 @@ impl SimDisk {
     }
 }
 
-impl State {
+impl DiskContents {
     fn file_label(&self, inode: u64) -> String {
         let name = self
             .names

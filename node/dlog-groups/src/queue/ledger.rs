@@ -14,7 +14,7 @@ use super::exchange::{Offer, Settlement, Span, Verdict};
 use super::offsets::Offsets;
 use super::request::{Progress, WaitingJob};
 use super::runs::{Jobs, RUN_BYTES, Runs};
-use super::stored::{DEAD, Delay, Failure, HURRIED, Held, NextValue, State, next_key};
+use super::stored::{DEAD, Delay, Failure, HURRIED, Held, NextValue, RunState, next_key};
 use crate::message::{Fate, Message};
 use crate::request::{CommittedOffset, Partition};
 use crate::state::{encode_offset, offset_key};
@@ -156,7 +156,7 @@ impl Ledger {
             refused.extend((!is_final).then_some(first..part.start));
             first = part.end;
             if !(is_held(jobs, settlement.holder)
-                || is_final && matches!(jobs.state, State::Dying(_)))
+                || is_final && matches!(jobs.state, RunState::Dying(_)))
             {
                 refused.push(part);
             }
@@ -263,7 +263,7 @@ impl Ledger {
         if step.settings.dead_letter.is_some() {
             let dying = Jobs {
                 deliveries,
-                state: State::Dying(reason.to_owned()),
+                state: RunState::Dying(reason.to_owned()),
                 due: MonotonicTime::default(),
             };
             return self.runs.replace(step, part, Some(dying));
@@ -347,7 +347,7 @@ impl Ledger {
     /// The lowest job that waits, unless it is due.
     fn first_delayed(&self, now: MonotonicTime) -> Option<WaitingJob> {
         let (offsets, jobs) = self.lowest_waiting().filter(|(_, jobs)| jobs.due > now)?;
-        let State::Waiting(delay) = jobs.state else { return None };
+        let RunState::Waiting(delay) = jobs.state else { return None };
         Some(WaitingJob {
             job: Span::new(self.runs.partition, offsets.start..offsets.start + 1),
             deliveries: jobs.deliveries,
@@ -415,7 +415,7 @@ impl Ledger {
 }
 
 fn waiting(step: &Step<'_>, deliveries: u32, delay: Duration) -> Jobs {
-    let state = State::Waiting(Delay::new(step.now.agreed(), delay));
+    let state = RunState::Waiting(Delay::new(step.now.agreed(), delay));
     Jobs { deliveries, state, due: step.now.monotonic.plus(delay) }
 }
 

@@ -4,7 +4,7 @@
 //! of a split run is written first, and [`Runs::load`] cuts each run at the following one.
 
 use super::Step;
-use super::stored::{Delay, Held, RunValue, State, run_key};
+use super::stored::{Delay, Held, RunState, RunValue, run_key};
 use crate::request::Partition;
 use dlog_core::AgreedTime;
 use dlog_core::MonotonicTime;
@@ -25,7 +25,7 @@ const SHORT_LOCK_MAX: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug)]
 pub(super) struct Jobs {
     pub(super) deliveries: u32,
-    pub(super) state: State,
+    pub(super) state: RunState,
     /// When the lock or the delay ends.
     pub(super) due: MonotonicTime,
 }
@@ -37,15 +37,15 @@ impl Jobs {
         let until_ms =
             if step.settings.lock > SHORT_LOCK_MAX { step.now.stored_end(due) } else { None };
         let held = Box::new(Held { until_ms, rest_ms: None, ..held });
-        Jobs { deliveries, state: State::Locked(held), due }
+        Jobs { deliveries, state: RunState::Locked(held), due }
     }
 
     pub(super) fn held(&self) -> Option<Held> {
-        if let State::Locked(held) = &self.state { Some(**held) } else { None }
+        if let RunState::Locked(held) = &self.state { Some(**held) } else { None }
     }
 
     pub(super) fn is_waiting(&self) -> bool {
-        matches!(self.state, State::Waiting(_))
+        matches!(self.state, RunState::Waiting(_))
     }
 }
 
@@ -110,12 +110,12 @@ impl Runs {
                 continue;
             };
             let due = match &state {
-                State::Locked(held) => {
+                RunState::Locked(held) => {
                     let rest = held.rest_ms.map_or(Duration::MAX, Duration::from_millis);
                     step.now.monotonic.plus(rest.min(step.settings.lock))
                 }
-                State::Waiting(delay) => step.now.monotonic.plus(delay.rest(step.now.agreed())),
-                State::Dying(_) => MonotonicTime::default(),
+                RunState::Waiting(delay) => step.now.monotonic.plus(delay.rest(step.now.agreed())),
+                RunState::Dying(_) => MonotonicTime::default(),
             };
             let jobs = Jobs { deliveries, state, due };
             if first + length <= limit {
@@ -149,7 +149,7 @@ impl Runs {
             let (offsets, jobs @ &Jobs { deliveries, due, .. }) = self.get(*first);
             let held = jobs.held().expect("the index has only locked jobs");
             let rest_ms = Some(due.since(step.now.monotonic).as_millis() as u64);
-            let state = State::Locked(Box::new(Held { rest_ms, ..held }));
+            let state = RunState::Locked(Box::new(Held { rest_ms, ..held }));
             self.replace(step, offsets, Some(Jobs { deliveries, state, due }));
         }
         !unrenewed.is_empty()
@@ -160,14 +160,14 @@ impl Runs {
     pub(super) fn resume_delays(&mut self, step: &mut Step<'_>, agreed: AgreedTime) {
         let now = step.now.monotonic;
         for first in Vec::from_iter(self.waiting.all()) {
-            let (offsets, &Jobs { state: State::Waiting(delay), deliveries, due }) =
+            let (offsets, &Jobs { state: RunState::Waiting(delay), deliveries, due }) =
                 self.get(first)
             else {
                 unreachable!("the index has only waiting jobs");
             };
             let stored_due = now.plus(delay.rest(Some(agreed)));
             if !delay.has_end() {
-                let state = State::Waiting(Delay::new(Some(agreed), due.since(now)));
+                let state = RunState::Waiting(Delay::new(Some(agreed), due.since(now)));
                 self.replace(step, offsets, Some(Jobs { deliveries, state, due }));
             } else if stored_due < due {
                 self.postpone(step, offsets, stored_due);
@@ -290,15 +290,17 @@ impl Runs {
         (end, jobs)
     }
 
-    fn index(&mut self, state: &State) -> &mut Index {
+    fn index(&mut self, state: &RunState) -> &mut Index {
         match state {
-            State::Locked(_) => &mut self.locked,
-            State::Waiting(_) => &mut self.waiting,
-            State::Dying(_) => &mut self.dying,
+            RunState::Locked(_) => &mut self.locked,
+            RunState::Waiting(_) => &mut self.waiting,
+            RunState::Dying(_) => &mut self.dying,
         }
     }
 }
 
 fn bytes(queue: &str, jobs: &Jobs) -> usize {
-    RUN_BYTES + queue.len() + if let State::Dying(reason) = &jobs.state { reason.len() } else { 0 }
+    RUN_BYTES
+        + queue.len()
+        + if let RunState::Dying(reason) = &jobs.state { reason.len() } else { 0 }
 }

@@ -128,12 +128,12 @@ pub(super) struct RunValue {
     pub(super) length: u64,
     #[prost(uint32, tag = "2")]
     pub(super) deliveries: u32,
-    #[prost(oneof = "State", tags = "3, 4, 5")]
-    pub(super) state: Option<State>,
+    #[prost(oneof = "RunState", tags = "3, 4, 5")]
+    pub(super) state: Option<RunState>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub(super) enum State {
+pub(super) enum RunState {
     #[prost(message, tag = "3")]
     /// It is boxed, since nearly all runs of a large queue wait.
     Locked(Box<Held>),

@@ -7,7 +7,9 @@
 
 use super::holds::{Holds, Scope};
 use super::id::{Id, Last};
-use super::{Answer, Described, Protocol, Request, State, Target, TransactionError, stored};
+use super::{
+    Answer, Described, Protocol, Request, Target, TransactionError, TransactionState, stored,
+};
 use crate::machine::Now;
 use crate::message::{Decision, Message};
 use crate::request::Outcome;
@@ -107,7 +109,8 @@ impl<C> Active<C> {
 
     /// Whether it has decided to commit, and a target in the scope may not know that yet.
     pub fn lacks_commit_marker(&self, scope: &Scope) -> bool {
-        self.id.state() == State::Committing && self.unmarked.keys().any(|it| scope.has(it))
+        self.id.state() == TransactionState::Committing
+            && self.unmarked.keys().any(|it| scope.has(it))
     }
 
     pub fn take(
@@ -178,7 +181,7 @@ impl<C> Active<C> {
         outcome: &mut Outcome<C>,
     ) -> Result<Handled, TransactionError> {
         let after_markers = |answer| Handled::Waits(Wait::Answer(answer));
-        let is_committing = self.id.state() == State::Committing;
+        let is_committing = self.id.state() == TransactionState::Committing;
         Ok(match request {
             Request::Describe { .. } => Handled::Answer(Answer::Described(self.describe())),
             Request::Abort { .. } if is_committing => {

@@ -1,6 +1,6 @@
 //! [`Id`]: what is stored of one transactional id, and the rules by which it changes.
 
-use super::{GROUPS_MAX, PARTITIONS_MAX, State, Target, TransactionError};
+use super::{GROUPS_MAX, PARTITIONS_MAX, Target, TransactionError, TransactionState};
 use dlog_core::ProducerId;
 use dlog_core::transaction::{Marker, ProducerEpoch};
 use std::collections::BTreeSet;
@@ -68,14 +68,14 @@ impl Id {
         self.open.is_none() && self.ending.is_none()
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> TransactionState {
         match (&self.ending, &self.open, self.last) {
-            (Some(ending), ..) if ending.marker.commits => State::Committing,
-            (Some(_), ..) => State::Aborting,
-            (None, Some(_), _) => State::Open,
-            (None, None, Some(last)) if last.commits => State::Committed,
-            (None, None, Some(_)) => State::Aborted,
-            (None, None, None) => State::Empty,
+            (Some(ending), ..) if ending.marker.commits => TransactionState::Committing,
+            (Some(_), ..) => TransactionState::Aborting,
+            (None, Some(_), _) => TransactionState::Open,
+            (None, None, Some(last)) if last.commits => TransactionState::Committed,
+            (None, None, Some(_)) => TransactionState::Aborted,
+            (None, None, None) => TransactionState::Empty,
         }
     }
 

@@ -136,7 +136,7 @@ pub enum Answer {
         is_complete: bool,
     },
     /// To [`Request::Describe`], and to [`Request::Abort`]: there a state of
-    /// [`State::Committing`] or [`State::Committed`] says that nothing was aborted.
+    /// [`TransactionState::Committing`] or [`TransactionState::Committed`] says that nothing was aborted.
     Described(Described),
     /// To [`Request::List`], and empty to [`Request::Forget`].
     Listed(Vec<Described>),
@@ -156,7 +156,7 @@ pub enum Answer {
 pub struct Described {
     pub id: String,
     pub producer: ProducerEpoch,
-    pub state: State,
+    pub state: TransactionState,
     /// When the open or ending transaction began, in milliseconds since the Unix epoch.
     pub began_ms: Option<i64>,
     /// When the ending transaction was decided.
@@ -170,7 +170,7 @@ pub struct Described {
 /// The state of an id's newest transaction. While one is ending and the next is registered, it is
 /// that of the ending one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum State {
+pub enum TransactionState {
     /// The producer has had none yet.
     Empty,
     Open,

@@ -9,7 +9,7 @@ use crate::connection::Session;
 use dlog_core::limits;
 use dlog_memory::Reservation;
 use dlog_node::api::read::{Answer, Read, Wait};
-use dlog_node::auth::Direction;
+use dlog_node_runtime::auth::Direction;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FetchRequest;
 use std::collections::BTreeSet;

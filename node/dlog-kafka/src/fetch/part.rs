@@ -7,7 +7,7 @@ use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::{LogId, NodeId, Offset, PartitionIndex, Term, TopicId};
 use dlog_node::api::read::{PartitionReader, Wait};
 use dlog_node::api::{ReplicaHandle, ReplicaProgress, lookup, racks};
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use dlog_protocol::{Isolation, TopicRef};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;

@@ -8,7 +8,7 @@ use dlog_core::Term;
 use dlog_core::transaction::InTransaction;
 use dlog_groups::request::{Commit, CommittedOffset, Membership, Partition};
 use dlog_groups::{Answer, GroupError, Request};
-use dlog_node::auth::Operation;
+use dlog_node_runtime::auth::Operation;
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{

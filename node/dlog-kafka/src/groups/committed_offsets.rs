@@ -7,8 +7,8 @@ use crate::partitions::partition_of;
 use dlog_core::TopicId;
 use dlog_groups::request::{CommittedOffset, Partition};
 use dlog_groups::{Answer, Request};
-use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::finding::catalogue_for;
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_delete_response::{
@@ -164,7 +164,7 @@ pub(super) async fn catalogue(
 ) -> Result<Arc<Catalogue>, ResponseError> {
     super::check_permission(broker, key, group)
         .inspect_err(|error| broker.count_error(key, error.code()))?;
-    let found = catalogue_for(broker.context(), &broker.metadata, group, is_enough).await;
+    let found = catalogue_for(&broker.coordinators, &broker.metadata, group, is_enough).await;
     found
         .map_err(|error| super::not_here(&error))
         .inspect_err(|error| broker.count_error(key, error.code()))

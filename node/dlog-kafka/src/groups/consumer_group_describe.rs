@@ -6,7 +6,7 @@ use crate::{Broker, authorized, topic_ids};
 use dlog_core::TopicId;
 use dlog_groups::request::{DescribedMember, Partition};
 use dlog_groups::{Answer, Request};
-use dlog_node::api::groups::by_topic;
+use dlog_node_coordinator::api::groups::by_topic;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,

@@ -9,9 +9,9 @@ use dlog_groups::consumer_group::{Assignor, Beat, JOINS, PAUSES, Subscription};
 use dlog_groups::request::Partition;
 use dlog_groups::{Answer, Request};
 use dlog_node::api::admin::group_session;
-use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::api::groups::members::look_up;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::finding::catalogue_for;
+use dlog_node_coordinator::api::groups::members::look_up;
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -68,7 +68,8 @@ async fn exchange(
         request.subscribed_topic_names.iter().flatten().map(|name| name.as_str()),
     )?;
     check(request)?;
-    let catalogue = catalogue_for(context, &broker.metadata, group, |_| epoch != JOINS).await?;
+    let catalogue =
+        catalogue_for(&broker.coordinators, &broker.metadata, group, |_| epoch != JOINS).await?;
     let subscribes =
         request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
     // Names and pattern change separately, so a change first fetches the stored subscription.
@@ -102,7 +103,7 @@ async fn exchange(
 
 async fn ask(broker: &Broker, beat: Beat) -> Result<Answer, Refusal> {
     let group = beat.group.clone();
-    let answer = broker.context().ask_group(&group, Request::Beat(Box::new(beat))).await?;
+    let answer = broker.coordinators.ask_group(&group, Request::Beat(Box::new(beat))).await?;
     answer
         .map_err(|error| Refusal(super::refusal_of_join(broker, &group, &error), error.to_string()))
 }
@@ -172,7 +173,7 @@ fn beat(broker: &Broker, client: &Client<'_>, request: &Asked) -> Beat {
         host: client.host(),
         rack: request.rack_id.as_ref().map(StrBytes::to_string),
         assignor: request.server_assignor.as_ref().and_then(|name| Assignor::by_name(name)),
-        session: group_session::of(broker.context(), &request.group_id),
+        session: group_session::timeout(broker.context(), &request.group_id),
         rebalance: u64::try_from(request.rebalance_timeout_ms).ok().map(Duration::from_millis),
         owned,
         ..Beat::default()

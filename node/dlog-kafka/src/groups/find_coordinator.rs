@@ -5,8 +5,8 @@ use crate::request::Fault;
 use crate::{Broker, redirect, transactions};
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
-use dlog_node::api::groups::{finding, partition_of};
-use dlog_node::auth::Operation;
+use dlog_node_coordinator::api::groups::{finding, partition_of};
+use dlog_node_runtime::auth::Operation;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
@@ -101,7 +101,7 @@ async fn leader(broker: &Broker, key: &str, kind: i8) -> Result<NodeId, Response
         }
         _ => return Err(ResponseError::InvalidRequest),
     }
-    let found = finding::node_of(broker.context(), &broker.metadata, partition_of(key).0).await;
+    let found = finding::node_of(&broker.coordinators, &broker.metadata, partition_of(key).0).await;
     found.map_err(|error| {
         tracing::warn!(%error, "a consumer group or transactional id has no coordinator");
         let is_old = error.code == ErrorCode::Unsupported;

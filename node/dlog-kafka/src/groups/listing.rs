@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dlog_groups::group::SOLE_READER;
 use dlog_groups::request::{Described, DescribedMember, Listed, PhaseName};
 use dlog_groups::{Answer, Request};
-use dlog_node::api::groups::finding::own_groups;
+use dlog_node_coordinator::api::groups::finding::own_groups;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -27,7 +27,7 @@ const SHARE: &str = "share";
 /// Lists the groups that this node coordinates. Clients ask every node. The answer has an error
 /// while some groups have no coordinator, since no node lists those.
 pub async fn list(broker: &Broker, request: ListGroupsRequest) -> ListGroupsResponse {
-    let (mut groups, is_complete) = own_groups(broker.context()).await;
+    let (mut groups, is_complete) = own_groups(&broker.coordinators).await;
     let error = if is_complete { 0 } else { ResponseError::CoordinatorNotAvailable.code() };
     broker.count_error(ApiKey::ListGroups, error);
     let is_one_of = |filter: &[StrBytes], name: &str| {

@@ -44,7 +44,11 @@ impl Client<'_> {
 
     /// A unique id for a new member.
     pub(super) fn fresh_id(&self) -> String {
-        format!("{}-{}", self.name, Uuid::from_u128(dlog_node::base::random::random().u128(..)))
+        format!(
+            "{}-{}",
+            self.name,
+            Uuid::from_u128(dlog_node_runtime::base::random::random().u128(..))
+        )
     }
 }
 
@@ -79,7 +83,6 @@ pub async fn join(
         forbidden: forbidden(broker, subscribed.topics),
     };
     let member = request.member_id;
-    let context = broker.context();
     let refused = |error: ResponseError, member: StrBytes| {
         broker.count_error(ApiKey::JoinGroup, error.code());
         let protocol = (version < NO_PROTOCOL_SINCE).then(StrBytes::default);
@@ -92,7 +95,7 @@ pub async fn join(
     if let Err(error) = super::check_permission(broker, ApiKey::JoinGroup, &group) {
         return refused(error, StrBytes::default());
     }
-    match context.ask_group(&group, Request::Join(join)).await {
+    match broker.coordinators.ask_group(&group, Request::Join(join)).await {
         Ok(Ok(Answer::Joined(joined))) => joined_response(joined, version),
         Ok(Err(GroupError::IdRequired(id))) => {
             refused(ResponseError::MemberIdRequired, StrBytes::from_string(id))

@@ -7,7 +7,7 @@ use dlog_core::PartitionIndex;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_groups::queue::exchange::{Exchanged, Settlement, Span, Verdict};
 use dlog_groups::request::Partition;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use kafka_protocol::ResponseError;

@@ -5,7 +5,7 @@ use crate::{Broker, authorized, topic_ids};
 use dlog_core::TopicId;
 use dlog_groups::request::DescribedMember;
 use dlog_groups::{Answer, Request};
-use dlog_node::api::groups::by_topic;
+use dlog_node_coordinator::api::groups::by_topic;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member, TopicPartitions,

@@ -13,8 +13,8 @@ use dlog_core::queue::WAIT_MAX;
 use dlog_groups::queue::exchange::{Exchange, Lock};
 use dlog_groups::request::NAME_BYTES_MAX;
 use dlog_memory::Reservation;
-use dlog_node::api::queues::{Jobs, Source, Take, Taken, loses};
-use dlog_node::auth::{Direction, Operation, Permission};
+use dlog_node_coordinator::api::queues::{Jobs, Source, Take, Taken, loses};
+use dlog_node_runtime::auth::{Direction, Operation, Permission};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_acknowledge_response::{
     self as acknowledged, ShareAcknowledgeTopicResponse,

@@ -12,9 +12,9 @@ use dlog_groups::consumer_group::{JOINS, LEAVES};
 use dlog_groups::queue::{Answer, Beat, Definition, Request};
 use dlog_groups::request::{NAME_BYTES_MAX, Partition};
 use dlog_node::api::each_partition;
-use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::api::queues::QueueApi;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::finding::catalogue_for;
+use dlog_node_coordinator::api::queues::QueueApi;
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::v1::ConfigureQueueRequest;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -67,9 +67,10 @@ async fn exchange(
     else {
         return Ok(Response::default().with_member_epoch(epoch));
     };
-    let catalogue = catalogue_for(broker.context(), &broker.metadata, queue, |_| epoch != JOINS)
-        .await
-        .map_err(refusal)?;
+    let catalogue =
+        catalogue_for(&broker.coordinators, &broker.metadata, queue, |_| epoch != JOINS)
+            .await
+            .map_err(refusal)?;
     let existing = topics.iter().filter_map(|name| catalogue.topic_by_name(name));
     let topics = BTreeMap::from_iter(
         existing.map(|info| (info.name.to_string(), (info.topic, info.partitions))),

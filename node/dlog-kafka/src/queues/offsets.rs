@@ -8,9 +8,9 @@ use dlog_core::error::ErrorCode;
 use dlog_groups::queue::{Answer, Request};
 use dlog_groups::request::CommittedOffset;
 use dlog_memory::ELEMENT_BYTES;
-use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::api::queues::QueueApi;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::finding::catalogue_for;
+use dlog_node_coordinator::api::queues::QueueApi;
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_protocol::v1::{DescribeQueueRequest, QueuePartition};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::TopicInfo;
@@ -138,7 +138,7 @@ async fn prepare(
         return Err((ResponseError::InvalidGroupId.code(), "the group has no name".to_owned()));
     }
     QueueApi::check_name(queue).map_err(refusal)?;
-    catalogue_for(broker.context(), &broker.metadata, queue, |_| false).await.map_err(refusal)
+    catalogue_for(&broker.coordinators, &broker.metadata, queue, |_| false).await.map_err(refusal)
 }
 
 fn readable<'a>(

@@ -5,7 +5,7 @@
 
 use crate::Broker;
 use dlog_groups::queue::exchange::Exchange;
-use dlog_node::api::queues::{QueueApi, Source, draw_holder};
+use dlog_node_coordinator::api::queues::{QueueApi, Source, draw_holder};
 use kafka_protocol::ResponseError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};

@@ -2,8 +2,8 @@
 
 use dlog_core::error::ErrorDetail;
 use dlog_net::incoming::ConnectionInfo;
-use dlog_node::auth::{Auth, Caller, Challenged};
-use dlog_node::base::config::WithoutTls;
+use dlog_node_runtime::auth::{Auth, Caller, Challenged};
+use dlog_node_runtime::base::config::WithoutTls;
 use dlog_protocol::bearer::Bearer;
 use dlog_protocol::scram;
 use dlog_protocol::token::NotAToken;

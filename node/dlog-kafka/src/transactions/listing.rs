@@ -2,13 +2,15 @@
 
 use super::Call;
 use crate::Broker;
-use dlog_groups::transactions::{Answer, Described, Request, State};
+use dlog_groups::transactions::{Answer, Described, Request, TransactionState};
 use dlog_memory::ELEMENT_BYTES;
-use dlog_node::api::groups::finding::own_lists;
-use dlog_node::api::transactions::list_here;
-use dlog_node::base::clock::wall_clock;
+use dlog_node_coordinator::api::groups::finding::own_lists;
+use dlog_node_coordinator::api::transactions::list_here;
+use dlog_node_runtime::base::clock::wall_clock;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::describe_transactions_response::{TopicData, TransactionState};
+use kafka_protocol::messages::describe_transactions_response::{
+    TopicData, TransactionState as Description,
+};
 use kafka_protocol::messages::{
     ApiKey, DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
     ListTransactionsResponse, list_transactions_response,
@@ -16,38 +18,42 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use std::collections::HashSet;
 
-const UNFINISHED: [State; 3] = [State::Open, State::Committing, State::Aborting];
-const IDLE: [State; 3] = [State::Empty, State::Committed, State::Aborted];
+const UNFINISHED: [TransactionState; 3] =
+    [TransactionState::Open, TransactionState::Committing, TransactionState::Aborting];
+const IDLE: [TransactionState; 3] =
+    [TransactionState::Empty, TransactionState::Committed, TransactionState::Aborted];
 /// States that only Kafka has. A filter may name them.
 const NEVER: [&str; 2] = ["Dead", "PrepareEpochFence"];
 /// The memory of a listed id, without the id.
 const LISTED_BYTES: usize = 128;
 
-fn name(state: State) -> &'static str {
+fn name(state: TransactionState) -> &'static str {
     match state {
-        State::Empty => "Empty",
-        State::Open => "Ongoing",
-        State::Committing => "PrepareCommit",
-        State::Aborting => "PrepareAbort",
-        State::Committed => "CompleteCommit",
-        State::Aborted => "CompleteAbort",
+        TransactionState::Empty => "Empty",
+        TransactionState::Open => "Ongoing",
+        TransactionState::Committing => "PrepareCommit",
+        TransactionState::Aborting => "PrepareAbort",
+        TransactionState::Committed => "CompleteCommit",
+        TransactionState::Aborted => "CompleteAbort",
     }
 }
 
 /// Lists the ids that this node coordinates. Clients ask every node. They are told to ask again
 /// while some ids have no coordinator: Flink would otherwise leave their transactions open.
 pub async fn list(broker: &Broker, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let context = broker.context();
     let filters = request.state_filters;
-    let is_named = |state: &State| {
+    let is_named = |state: &TransactionState| {
         filters.is_empty() || filters.iter().any(|named| named.as_str() == name(*state))
     };
-    let states: Vec<State> = UNFINISHED.into_iter().chain(IDLE).filter(is_named).collect();
+    let states: Vec<TransactionState> =
+        UNFINISHED.into_iter().chain(IDLE).filter(is_named).collect();
     let age_min = Some(request.duration_filter).filter(|ms| *ms >= 0);
     // Idle ids can be many, and are read from the disk.
     let wants_idle = age_min.is_none() && IDLE.iter().any(|state| states.contains(state));
-    let (mut found, is_complete) =
-        own_lists(context, |at| list_here(context, &broker.caller, wants_idle, Some(at))).await;
+    let (mut found, is_complete) = own_lists(&broker.coordinators, |at| {
+        list_here(&broker.coordinators, &broker.caller, wants_idle, Some(at))
+    })
+    .await;
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now = wall_clock().0;
     found.retain(|one| {
@@ -91,14 +97,14 @@ pub async fn describe(
     DescribeTransactionsResponse::default().with_transaction_states(states)
 }
 
-async fn describe_one(call: &Call<'_>, id: String) -> Result<TransactionState, ResponseError> {
+async fn describe_one(call: &Call<'_>, id: String) -> Result<Description, ResponseError> {
     let Answer::Described(described) = call.ask(Request::Describe { id }).await? else {
         return Err(ResponseError::UnknownServerError);
     };
     let topics = topics(call.broker, &described);
     let bytes = topics.len() * ELEMENT_BYTES + described.partitions.len() * 2 * size_of::<i32>();
     call.broker.budget.add(bytes).await.map_err(|_| ResponseError::CoordinatorNotAvailable)?;
-    Ok(TransactionState::default()
+    Ok(Description::default()
         .with_transaction_state(StrBytes::from_static_str(name(described.state)))
         .with_transaction_timeout_ms(
             i32::try_from(described.timeout.as_millis()).unwrap_or(i32::MAX),

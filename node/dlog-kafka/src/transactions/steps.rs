@@ -6,8 +6,8 @@ use crate::producer_id;
 use dlog_core::transaction::ProducerEpoch;
 use dlog_groups::request::{NAME_BYTES_MAX, Partition};
 use dlog_groups::transactions::{Answer, Protocol, Request, Target};
-use dlog_node::api::groups::finding::catalogue_for;
-use dlog_node::auth::{Operation, Permission};
+use dlog_node_coordinator::api::groups::finding::catalogue_for;
+use dlog_node_runtime::auth::{Operation, Permission};
 use dlog_replication::Catalogue;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -101,7 +101,7 @@ async fn resolve(
         topics.iter().all(knows)
     };
     let catalogue = match check_id(broker, Operation::Write, id).await {
-        Ok(()) => catalogue_for(broker.context(), &broker.metadata, id, knows_all)
+        Ok(()) => catalogue_for(&broker.coordinators, &broker.metadata, id, knows_all)
             .await
             .map_err(|e| not_asked(&e)),
         Err(error) => Err(error),

@@ -36,8 +36,6 @@ pub use finish_upgrade::finish as finish_upgrade;
 pub use relocate::relocate;
 pub use transfer::transfer;
 
-use crate::auth::Caller;
-use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::registration::command;
 pub(super) use crate::state::confirmed::COMMAND_TIMEOUT;
@@ -46,6 +44,8 @@ use crate::state::context::NodeContext;
 use dlog_core::ProducerId;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::limits::PRODUCER_ID_BLOCK;
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_replication::command::{AllocateProducerIds, DeleteTopic};
 use dlog_replication::settings::SettingError;
 use dlog_replication::{
@@ -149,7 +149,7 @@ pub(super) fn request_id(given: Option<&[u8]>) -> Result<Option<CommandId>, Erro
 ///
 /// # Errors
 /// As [`crate::state::group_zero::GroupZero::execute`].
-pub(crate) async fn execute(
+pub async fn execute(
     context: &NodeContext,
     caller: &Caller,
     id: Option<CommandId>,
@@ -208,7 +208,7 @@ pub(crate) async fn propose_barriers(context: std::sync::Arc<NodeContext>) {
     loop {
         context.replicas.command_needed().await;
         // After a failure the read fails too, and the next one asks again.
-        let _ = barrier(&context, crate::shard::replicas::current::ROUND_TIMEOUT).await;
+        let _ = barrier(&context, dlog_node_runtime::shard::replicas::current::ROUND_TIMEOUT).await;
     }
 }
 

@@ -168,9 +168,9 @@ fn with_greatest(header: &mut BatchHeader, batch: Bytes, greatest: TimestampMs) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::config::{ClientListener, NodeConfig};
     use crate::testing::catalogue;
     use dlog_core::{BatchBuilder, Codec, ProducerId, Record, TimestampMs};
+    use dlog_node_runtime::base::config::{ClientListener, NodeConfig};
     use std::time::Duration;
 
     fn batch(value_bytes: usize) -> Bytes {

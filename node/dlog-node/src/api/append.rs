@@ -3,10 +3,6 @@
 
 use super::admission::{self, NotAdmitted, Origin};
 use super::lookup;
-use crate::auth::{Caller, Direction, Operation, Permission};
-use crate::base::errors::{invalid_argument, shutting_down};
-use crate::shard::inbox::{ReplyResult, ShardMessage};
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{Appended, Proposal, Reply, SizeLimit};
@@ -16,6 +12,10 @@ use dlog_core::table::{Guard, KeyRule};
 use dlog_core::transaction::InTransaction;
 use dlog_core::{Codec, LogId, Offset, PartitionIndex, RequestId, SizeClass, TimestampMs, TopicId};
 use dlog_metrics::Metrics;
+use dlog_node_runtime::auth::{Caller, Direction, Operation, Permission};
+use dlog_node_runtime::base::errors::{invalid_argument, shutting_down};
+use dlog_node_runtime::shard::inbox::{ReplyResult, ShardMessage};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::{Acks, TopicRef};
 use dlog_replication::catalogue::{Catalogue, TopicInfo};
 use std::sync::Arc;
@@ -250,7 +250,7 @@ pub fn check(
 }
 
 /// Passes a batch to its shard that a node has built itself. Only the hard limits apply to it.
-pub(super) async fn submit_own(
+pub async fn submit_own(
     context: &NodeContext,
     topic: &TopicInfo,
     partition: PartitionIndex,

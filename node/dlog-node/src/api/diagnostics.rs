@@ -2,10 +2,10 @@
 //! and no secret.
 
 use super::metrics_page::Page;
-use crate::base::config::{NodeConfig, TierConfig};
 use crate::cluster::readiness::Readiness;
 use crate::state::context::NodeContext;
 use dlog_metrics::render::Format;
+use dlog_node_runtime::base::config::{NodeConfig, TierConfig};
 use dlog_protocol::v1::DiagnoseResponse;
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,9 +110,9 @@ fn duration(duration: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::clock::wall_clock;
     use crate::testing::PlayedNode;
     use dlog_metrics::Stall;
+    use dlog_node_runtime::base::clock::wall_clock;
 
     #[tokio::test]
     async fn it_has_the_metrics_the_settings_and_the_last_stalls() {

@@ -1,10 +1,10 @@
 //! [`DirectRoutes`]: where a client inside a node reaches the nodes. The advertised addresses are
 //! meant for others, and behind a mapped port they lead nowhere from here.
 
-use crate::base::listen_on::{host_of, is_local};
 use crate::cluster::{reach, report};
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::base::listen_on::{host_of, is_local};
 use dlog_protocol::v1::NodeReportRequest;
 use dlog_replication::catalogue::NodeInfo;
 use std::collections::BTreeMap;

@@ -6,12 +6,12 @@
 //! second one would then shut the first out. So it waits, if nothing else can explain its sequence
 //! number.
 
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_core::batch::ProducerSequence;
 use dlog_core::limits::PRODUCERS_PER_PARTITION_MAX;
 use dlog_core::{LogId, LogIndex, Term};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::shard_of;
 use std::time::Duration;
 
 /// Clients give up a request to the old leader within this time. After it, a batch that hasn't come

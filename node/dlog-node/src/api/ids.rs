@@ -2,11 +2,11 @@
 
 pub use crate::state::ids::{CEILING_FILE, ceiling_time};
 
-use crate::auth::Caller;
-use crate::base::errors::{invalid_argument, shutting_down};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::unique_id;
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::{invalid_argument, shutting_down};
 
 /// Returns `count` ids in rising order.
 ///

@@ -7,15 +7,15 @@ pub use append_if::append_if;
 
 use super::admin::barrier;
 use super::lookup;
-use crate::auth::{Caller, Direction, Operation};
-use crate::base::errors::invalid_argument;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::{Bytes, BytesMut};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::limits::{KIB, MIB};
 use dlog_core::table::{self, KeyRule, PAGE_ENTRIES_MAX};
 use dlog_core::{Offset, PartitionIndex};
+use dlog_node_runtime::auth::{Caller, Direction, Operation};
+use dlog_node_runtime::base::errors::invalid_argument;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
     GetKeyRequest, GetKeyResponse, KeyEntry, ListKeysRequest, ListKeysResponse,

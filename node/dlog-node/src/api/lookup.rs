@@ -1,9 +1,9 @@
 //! Finds the topics, partitions and replicas that a request names.
 
-use crate::auth::{Caller, Operation, Permission};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::table::KeyRule;
 use dlog_core::{LogId, PartitionIndex};
+use dlog_node_runtime::auth::{Caller, Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{NodeInfo, PartitionInfo, TopicInfo};

@@ -1,22 +1,22 @@
 //! The page `/metrics`: the node's counters, and its present state.
 
 use super::lookup;
-use crate::auth::Auth;
-use crate::base::clock::agreement::Verdict;
-use crate::base::clock::{Clock, wall_clock};
-use crate::base::version;
 use crate::cluster::health_issues::{compacted_here, fullness, mirrors};
 use crate::cluster::readiness::{Readiness, Running};
-use crate::shard::outbox::{Outboxes, Priority};
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
 use dlog_core::{LogId, Offset, ReplicaId, limits};
 use dlog_metrics::connections::{ConnectionStats, RejectReason};
-use dlog_metrics::families::{self, Family, GROUP_LAGS_MAX, PARTITIONS_MAX};
-use dlog_metrics::render::{Format, Labels, Sample, Value, render};
+use dlog_metrics::families::{self, PARTITIONS_MAX};
+use dlog_metrics::render::{Format, Labels, Samples, Value, render};
 use dlog_metrics::tier::Request;
 use dlog_metrics::{ACKS, Metrics, process};
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::clock::Clock;
+use dlog_node_runtime::base::clock::agreement::Verdict;
+use dlog_node_runtime::base::version;
+use dlog_node_runtime::shard::outbox::{Outboxes, Priority};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_replication::Catalogue;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -40,30 +40,6 @@ pub struct Page {
     pub auth: Arc<Auth>,
 }
 
-/// The samples so far.
-#[derive(Default)]
-struct Samples(Vec<Sample>);
-
-impl Samples {
-    fn add(&mut self, family: Family, labels: Labels, value: Value) {
-        self.0.push(Sample { family, labels, value });
-    }
-
-    fn whole(&mut self, family: Family, value: u64) {
-        self.add(family, Vec::new(), Value::Whole(value));
-    }
-
-    fn labelled(
-        &mut self,
-        family: Family,
-        label: &'static str,
-        text: impl Into<String>,
-        value: u64,
-    ) {
-        self.add(family, vec![(label, text.into())], Value::Whole(value));
-    }
-}
-
 impl Page {
     pub fn text(&self, format: Format) -> String {
         let mut samples = Samples::default();
@@ -77,7 +53,7 @@ impl Page {
             queues(&mut samples, context, outboxes);
             disks(&mut samples, context);
             replicas(&mut samples, context);
-            groups(&mut samples, context);
+            context.coordinators.add_metrics(context, &mut samples);
             tier(&mut samples, context);
             copies(&mut samples, context);
         }
@@ -175,80 +151,6 @@ fn queues(samples: &mut Samples, context: &NodeContext, outboxes: &Outboxes) {
                 vec![("peer", peer.name.clone())],
                 Value::Real(time.as_secs_f64()),
             );
-        }
-    }
-}
-
-fn groups(samples: &mut Samples, context: &NodeContext) {
-    let lags = context.groups.lags();
-    let now_ms = wall_clock().0;
-    for lag in lags.iter().take(GROUP_LAGS_MAX) {
-        let labels = || vec![("group", lag.group.clone()), ("topic", lag.topic.clone())];
-        // An unknown number has no sample.
-        if !lag.is_partial || lag.lost > 0 {
-            samples.add(families::GROUP_LOST, labels(), Value::Whole(lag.lost));
-        }
-        if lag.is_partial {
-            continue;
-        }
-        samples.add(families::GROUP_LAG_RECORDS, labels(), Value::Whole(lag.records));
-        if lag.since_ms.is_some() || !lag.lacks_time {
-            let seconds = lag.since_ms.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
-            samples.add(families::GROUP_LAG_SECONDS, labels(), Value::Real(seconds));
-        }
-    }
-    let unlisted = [lags.len(), context.groups.queues().len()]
-        .map(|count| count.saturating_sub(GROUP_LAGS_MAX) as u64);
-    samples.whole(families::GROUP_LAGS_UNLISTED, unlisted.iter().sum());
-    samples.whole(
-        families::GROUP_LAGS_UNKNOWN,
-        lags.iter().filter(|lag| lag.is_partial).count() as u64,
-    );
-    let waiting = context.groups.waiting.all(context.clock.now());
-    samples.whole(families::GROUP_MEMBERS_WAITING, waiting.len() as u64);
-    jobs(samples, context);
-    for (result, count) in
-        ["committed", "aborted", "timed_out"].into_iter().zip(&context.metrics.transactions)
-    {
-        samples.labelled(families::TRANSACTIONS, "result", result, count.get());
-    }
-    let oldest = context.groups.busy_transactions().iter().filter_map(|id| id.began_ms).min();
-    let seconds = oldest.map_or(0.0, |since| (now_ms - since).max(0) as f64 / 1000.0);
-    samples.add(families::TRANSACTION_OLDEST, Vec::new(), Value::Real(seconds));
-}
-
-fn jobs(samples: &mut Samples, context: &NodeContext) {
-    for measured in context.groups.queues().iter().take(GROUP_LAGS_MAX) {
-        let (Some(definition), Some(jobs)) =
-            (&measured.described.definition, measured.described.jobs)
-        else {
-            continue;
-        };
-        let of_queue = || vec![("queue", definition.queue.clone())];
-        samples.add(families::QUEUE_DEAD_KEPT, of_queue(), Value::Whole(measured.kept));
-        samples.add(families::QUEUE_DEAD_DROPPED, of_queue(), Value::Whole(measured.dropped));
-        if jobs.ready.is_some() {
-            let age_ms = measured
-                .ready_since_ms()
-                .map_or(0, |since| wall_clock().0.saturating_sub(since).max(0));
-            samples.add(
-                families::QUEUE_OLDEST_READY,
-                of_queue(),
-                Value::Real(age_ms as f64 / 1000.0),
-            );
-        }
-        let known = [
-            ("locked", jobs.locked),
-            ("delayed", jobs.delayed + measured.unexamined()),
-            ("dying", jobs.dying),
-            ("dead", jobs.dead),
-            ("lost", jobs.lost),
-        ];
-        // An unknown number has no sample.
-        let ready = jobs.ready.map(|ready| ("ready", ready.saturating_sub(measured.unexamined())));
-        for (state, count) in ready.into_iter().chain(known) {
-            let labels = vec![("queue", definition.queue.clone()), ("state", state.to_owned())];
-            samples.add(families::QUEUE_JOBS, labels, Value::Whole(count));
         }
     }
 }

@@ -5,13 +5,13 @@
 //! transaction ends the log earlier.
 
 use super::{each_partition, lookup};
-use crate::auth::{Caller, Operation};
-use crate::shard::read::{PartitionReader, TimeQuery};
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::replicas::ends::EndAsked;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, Offset, PartitionIndex};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::shard::read::{PartitionReader, TimeQuery};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::replicas::ends::EndAsked;
 use dlog_protocol::v1::{ListOffsetsRequest, ListOffsetsResponse, PartitionOffsets};
 use dlog_protocol::{Isolation, ListOffsetsInput};
 use std::sync::Arc;
@@ -159,11 +159,7 @@ fn log_start(handle: &ReplicaHandle, high_watermark: Offset) -> Offset {
 }
 
 /// The offsets of a replica whose log ends at `end` for its reader.
-pub(super) fn marks(
-    handle: &ReplicaHandle,
-    end: Offset,
-    high_watermark: Offset,
-) -> PartitionOffsets {
+pub fn marks(handle: &ReplicaHandle, end: Offset, high_watermark: Offset) -> PartitionOffsets {
     let log_start = log_start(handle, high_watermark);
     let compacted = handle.compacted();
     PartitionOffsets {

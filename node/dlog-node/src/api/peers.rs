@@ -5,17 +5,14 @@ pub mod incoming;
 pub use incoming::PeerConnection;
 
 use super::admin::{leaders, tier};
-use super::transactions::targets;
-use crate::api::groups::GroupApi;
-use crate::api::queues::QueueApi;
-use crate::auth::{Auth, Transport};
-use crate::base::errors::shutting_down;
 use crate::cluster::bootstrap::BootstrapState;
 use crate::cluster::{admission, compare, report, unread};
-use crate::peer::hello::HelloCheck;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::auth::{Auth, Transport};
+use dlog_node_runtime::base::errors::shutting_down;
+use dlog_node_runtime::peer::hello::HelloCheck;
 use dlog_protocol::v1;
 use dlog_protocol::wire::Wire;
 use std::sync::{Arc, OnceLock};
@@ -34,17 +31,9 @@ pub(crate) struct Formed {
     pub hello: Arc<HelloCheck>,
     /// Is informed of admitted peers.
     pub greet: Greeter,
-    /// The consumer groups that this node coordinates.
-    pub groups: GroupApi,
-    pub queues: Arc<QueueApi>,
 }
 
 impl Formed {
-    pub fn new(context: Arc<NodeContext>, hello: Arc<HelloCheck>, greet: Greeter) -> Formed {
-        let groups = GroupApi::for_peers(Arc::clone(&context));
-        Formed { context, hello, greet, queues: QueueApi::new(groups.clone()), groups }
-    }
-
     /// The error until the cluster is formed.
     pub fn not_yet() -> ErrorDetail {
         let text = "the node is still starting: it is waiting for other nodes, or recovering its \
@@ -71,20 +60,12 @@ impl PeerApi {
         PeerApi { bootstrap, formed, auth }
     }
 
-    /// The groups that this node coordinates, for other nodes.
+    /// The node.
     ///
     /// # Errors
     /// `unavailable` until the cluster is formed.
-    pub fn groups(&self) -> Result<GroupApi, ErrorDetail> {
-        self.formed().map(|formed| formed.groups.clone())
-    }
-
-    /// The same for queues.
-    ///
-    /// # Errors
-    /// `unavailable` until the cluster is formed.
-    pub fn queues(&self) -> Result<Arc<QueueApi>, ErrorDetail> {
-        self.formed().map(|formed| Arc::clone(&formed.queues))
+    pub fn running(&self) -> Result<&Arc<NodeContext>, ErrorDetail> {
+        self.formed().map(|formed| &formed.context)
     }
 
     pub fn auth(&self) -> &Arc<Auth> {
@@ -93,12 +74,8 @@ impl PeerApi {
 
     /// The node, if it runs and belongs to the caller's cluster.
     fn context(&self, cluster: &[u8]) -> Result<&Arc<NodeContext>, ErrorDetail> {
-        let context = &self.formed()?.context;
-        if cluster == context.identity.cluster.0 {
-            return Ok(context);
-        }
-        let text = "the call comes from a node of another cluster";
-        Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text))
+        let context = self.running()?;
+        context.check_cluster(cluster).map(|()| context)
     }
 
     fn formed(&self) -> Result<&Formed, ErrorDetail> {
@@ -211,27 +188,6 @@ impl PeerApi {
 
     pub fn probe_history(&self, request: &v1::NodeHistory) -> Result<v1::NodeHistory, ErrorDetail> {
         Ok(crate::cluster::lost_nodes::answer(self.context(&request.cluster_id)?, request))
-    }
-
-    pub async fn check_transaction(
-        &self,
-        request: v1::CheckTransactionRequest,
-    ) -> Result<v1::CheckTransactionResponse, ErrorDetail> {
-        targets::answer_check(self.context(&request.cluster_id)?, request).await
-    }
-
-    pub async fn write_marker(
-        &self,
-        request: v1::WriteMarkerRequest,
-    ) -> Result<v1::WriteMarkerResponse, ErrorDetail> {
-        targets::answer_marker(self.context(&request.cluster_id)?, request).await
-    }
-
-    pub async fn cut_step(
-        &self,
-        request: v1::CutStepRequest,
-    ) -> Result<v1::CutStepResponse, ErrorDetail> {
-        super::cuts::steps::answer(self.context(&request.cluster_id)?, request).await
     }
 
     pub async fn probe_tier(

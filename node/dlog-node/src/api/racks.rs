@@ -1,9 +1,9 @@
 //! Which replica serves a consumer that names its rack, and leaves the choice to the nodes.
 
-use crate::base::random::random;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, ReplicaId};
+use dlog_node_runtime::base::random::random;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_replication::{Catalogue, NodeState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

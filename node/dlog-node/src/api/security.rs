@@ -3,10 +3,10 @@
 pub mod change;
 mod convert;
 
-use crate::auth::{Caller, Permission};
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
+use dlog_node_runtime::auth::{Caller, Permission};
 use dlog_protocol::v1::{self, AccessReportResponse};
 use dlog_replication::access::{EVERY_USER, TokenInfo};
 use std::collections::BTreeMap;

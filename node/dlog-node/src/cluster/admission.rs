@@ -2,11 +2,11 @@
 //! then adds it to the catalogue.
 
 use super::registration::command;
-use crate::auth::Caller;
 use crate::cluster::{audit, bootstrap};
-use crate::peer::pool;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::peer::pool;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{BootstrapRequest, JoinRequest, JoinResponse};
 use dlog_replication::{AdmitNode, Command, CommandBody, CommandOutcome};

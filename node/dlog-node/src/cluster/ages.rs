@@ -1,13 +1,13 @@
 //! Asks the voters of each log how old its records are. Every replica does so, so that a new leader
 //! knows the ages already. [`dlog_storage::log::ages`] has the rule.
 
-use crate::base::clock::agreement::Verdict;
-use crate::base::clock::wall_clock;
 use crate::cluster::report::REPORT_TIMEOUT;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_consensus::Role;
 use dlog_core::{LogId, NodeId, Offset};
+use dlog_node_runtime::base::clock::agreement::Verdict;
+use dlog_node_runtime::base::clock::wall_clock;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::v1::{AgesResponse, LogAges, LogEnds, NodeTrouble};
 use dlog_replication::quorum::majority;
 use dlog_storage::log::ages::opinion;

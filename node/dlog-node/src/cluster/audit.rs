@@ -1,12 +1,12 @@
 //! Records who changes what: in the command itself, for `dlog audit`, and in this node's log.
 
 use super::registration::command;
-use crate::auth::Caller;
-use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorDetail, Outcome};
 use dlog_core::limits::AUDIT_TEXT_BYTES_MAX;
 use dlog_core::{NodeId, TopicId};
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::clock::wall_clock;
 use dlog_protocol::tls::Fingerprint;
 use dlog_replication::access::{ChangeAccess, PasswordName};
 use dlog_replication::catalogue::AuditEntry;
@@ -230,7 +230,11 @@ fn access(catalogue: &Catalogue, change: &ChangeAccess) -> String {
     }
     parts.extend(change.end_tokens.iter().map(|end| match end.at_ms {
         Some(at_ms) => {
-            format!("revoke token {} as of {}", end.id, crate::base::clock::show_time(at_ms))
+            format!(
+                "revoke token {} as of {}",
+                end.id,
+                dlog_node_runtime::base::clock::show_time(at_ms)
+            )
         }
         None => format!("revoke token {}", end.id),
     }));

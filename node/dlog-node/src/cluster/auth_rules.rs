@@ -1,4 +1,4 @@
-//! Keeps the rules of [`Auth`](crate::auth::Auth) up to date with the catalogue and with the folder
+//! Keeps the rules of [`Auth`](dlog_node_runtime::auth::Auth) up to date with the catalogue and with the folder
 //! of `--certs`.
 
 use crate::state::context::NodeContext;

@@ -2,11 +2,11 @@
 //! others. Only then each node syncs the set, whose hash is the cluster's id. From then on no node
 //! waits for another one to start.
 
-use crate::base::errors::StartError;
 use crate::cluster::readiness::Readiness;
-use crate::peer::pool;
 use anyhow::{Context, bail};
 use dlog_core::{BootstrapMember, NodeId, text};
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::peer::pool;
 use dlog_protocol::tls::TlsClient;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{self, BootstrapRequest, BootstrapResponse};

@@ -4,10 +4,10 @@
 mod led;
 mod pace;
 
-use crate::base::random::random;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::LogId;
+use dlog_node_runtime::base::random::random;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_storage::compaction::CleanerOptions;
 use led::{Led, Turn};
 use pace::Pace;
@@ -143,7 +143,7 @@ impl Cleaners {
 
     /// Steps each running pass once, and checks the next log. Returns whether there is more to do.
     fn take_turns(&mut self) -> bool {
-        let share = crate::shard::background_share(&self.context.shards);
+        let share = dlog_node_runtime::shard::background_share(&self.context.shards);
         self.pace.observe(
             self.context.clock.now(),
             self.context.metrics.appended_records.get(),

@@ -1,10 +1,10 @@
 //! Compares this node's wall clock with those of the other nodes.
 
-use crate::base::clock::agreement::Verdict;
-use crate::base::clock::wall_clock;
 use crate::cluster::report::gather;
 use crate::state::context::NodeContext;
 use dlog_core::TimestampMs;
+use dlog_node_runtime::base::clock::agreement::Verdict;
+use dlog_node_runtime::base::clock::wall_clock;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -5,12 +5,12 @@
 //! A frame's CRC covers that of the frame before. So if two replicas have the same CRC for an
 //! entry, all entries before it agree, too, and it is enough to compare the ends of ranges.
 
-use crate::shard::replicas::{Difference, ReplicaHandle};
 use crate::state::context::NodeContext;
 use dlog_consensus::Role;
 use dlog_core::limits::SCRUB_EVERY_SECONDS;
 use dlog_core::write::LogPoint;
 use dlog_core::{LogIndex, NodeId};
+use dlog_node_runtime::shard::replicas::{Difference, ReplicaHandle};
 use dlog_protocol::v1::{DigestsRequest, DigestsResponse, LogDigest};
 use dlog_storage::{LogReader, OsDisk};
 use std::collections::BTreeMap;
@@ -151,11 +151,11 @@ pub fn answer(handle: &ReplicaHandle, request: &DigestsRequest) -> DigestsRespon
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::inbox::Inbox;
-    use crate::shard::replicas::ReplicaProgress;
     use dlog_core::{
         BatchBuilder, Codec, Frame, FrameKind, LogId, Record, ReplicaId, Term, TimestampMs, batch,
     };
+    use dlog_node_runtime::shard::inbox::Inbox;
+    use dlog_node_runtime::shard::replicas::ReplicaProgress;
     use dlog_storage::{ClusterId, Log, LogIdentity, LogOptions, TailCache};
 
     const ENTRIES: u64 = 20;

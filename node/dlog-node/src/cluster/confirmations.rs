@@ -2,9 +2,9 @@
 //! change is complete.
 
 use super::registration::command;
-use crate::shard::confirmation::Confirmation;
 use crate::state::context::NodeContext;
 use dlog_core::LogId;
+use dlog_node_runtime::shard::confirmation::Confirmation;
 use dlog_replication::{CommandBody, CommandOutcome, ConfirmReplicas, Intent};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -5,27 +5,26 @@ pub mod addresses;
 mod damage;
 mod disks;
 pub mod fullness;
-mod groups;
 mod leaders;
 mod links;
 mod listeners;
-mod memory;
+pub mod memory;
 pub mod mirrors;
 mod producers;
 pub mod stalls;
 mod tier;
 
-use crate::base::certificates::ends::End;
-use crate::base::clock::agreement::Verdict;
-use crate::base::clock::show_time;
 use crate::cluster::report::compacts;
-use crate::shard::replicas::CompactionStatus;
 use crate::state::context::NodeContext;
 use crate::state::oversized::{Refusals, is_oversized};
 use crate::state::view::INSECURE;
 pub(super) use disks::space;
 use dlog_consensus::Role;
 use dlog_core::{LogId, text};
+use dlog_node_runtime::base::certificates::ends::End;
+use dlog_node_runtime::base::clock::agreement::Verdict;
+use dlog_node_runtime::base::clock::show_time;
+use dlog_node_runtime::shard::replicas::CompactionStatus;
 use dlog_protocol::tls::certificates::WARN_AHEAD;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
@@ -57,20 +56,16 @@ pub fn health_issues(context: &NodeContext) -> Vec<NodeTrouble> {
         all.chain(stalls::issues(context)).chain(lookups(context)).chain(mirrors::issues(context));
     let all = all
         .chain(damage::issues(context))
-        .chain(groups::issues(context))
-        .chain(memory::issues(context))
+        .chain(context.coordinators.issues(context))
+        .chain(memory::issue(context))
         .chain(fullness::issues(context));
-    let all = all
-        .chain(super::queues::issues(context))
-        .chain(addresses::issues(context))
-        .chain(oversized(context));
+    let all = all.chain(addresses::issues(context)).chain(oversized(context));
     let all = all.chain(producers::issue(context)).chain(super::tokens::near_limit(context));
     let all = all
         .chain(super::lost_nodes::issues(context))
         .chain(deletions_wait(context))
         .chain(links::issues(context));
     all.chain(compaction(context))
-        .chain(super::transactions::stuck(context))
         .chain(tier::issues(context))
         .chain(leaders::issues(context))
         .collect()

@@ -4,9 +4,9 @@
 mod indexer;
 mod upkeep;
 
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::ReplicaId;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_replication::Catalogue;
 use dlog_storage::state_store::key_index::KeyIndex;
 use indexer::Indexer;

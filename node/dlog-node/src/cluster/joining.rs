@@ -6,14 +6,14 @@
 //! is saved, the directory belongs to the cluster, and `--join` only checks that it is still the
 //! same cluster.
 
-use crate::base::config::NodeConfig;
-use crate::base::errors::StartError;
 use crate::cluster::bootstrap::{self, BootstrapState};
 use crate::cluster::readiness::Readiness;
-use crate::peer::pool::{connector, endpoint};
 use anyhow::{bail, ensure};
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{BootstrapMember, NodeId};
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::peer::pool::{connector, endpoint};
 use dlog_protocol::status::from_status;
 use dlog_protocol::v1::peer_client::PeerClient;
 use dlog_protocol::v1::{JoinRequest, JoinResponse};

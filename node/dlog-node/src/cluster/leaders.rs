@@ -1,10 +1,10 @@
 //! Logs how many partitions this node leads once that number is stable, and which have had no
 //! leader for a long time.
 
-use crate::base::grouped_log::some_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::Role;
 use dlog_core::LogId;
+use dlog_node_runtime::base::grouped_log::some_of;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,9 +1,9 @@
 //! Transfers leaderships to fitter replicas, as the node's `Balancer` says.
 
-use crate::shard::inbox::ShardMessage;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_core::LogId;
+use dlog_node_runtime::shard::inbox::ShardMessage;
+use dlog_node_runtime::shard::shard_of;
 use dlog_replication::leadership::{Leadership, Transfer};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

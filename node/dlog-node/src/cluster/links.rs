@@ -1,11 +1,11 @@
 //! Probes whether large messages reach each peer and come back, also while nobody writes, and tells
 //! the shards of the links on which they don't. Small probes measure the round trips.
 
-use crate::peer::pool::ROUND_TRIP_MAX;
-use crate::shard::inbox::ShardMessage;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
 use dlog_core::error::ErrorCode;
+use dlog_node_runtime::peer::pool::ROUND_TRIP_MAX;
+use dlog_node_runtime::shard::inbox::ShardMessage;
 use dlog_protocol::v1::{EchoRequest, EchoResponse};
 use std::collections::BTreeMap;
 use std::sync::Arc;

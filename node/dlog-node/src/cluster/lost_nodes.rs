@@ -1,10 +1,10 @@
 //! Looks for removed nodes at their old addresses, in a cluster that was recovered by force.
 //! Survivors that were recovered apart have one cluster id, and never dial each other.
 
-use crate::peer::pool;
 use crate::state::context::NodeContext;
-use crate::state::lost_nodes::Found;
+use crate::state::lost_nodes::LostNodeState;
 use dlog_core::NodeId;
+use dlog_node_runtime::peer::pool;
 use dlog_protocol::services;
 use dlog_protocol::v1::{NodeHistory, NodeTrouble};
 use dlog_recovery::recoveries_before;
@@ -80,12 +80,12 @@ fn compare(context: &NodeContext, other: &NodeHistory) {
         note(
             context,
             NodeId(other.node_id),
-            if is_apart { Found::RecoveredApart } else { Found::Running },
+            if is_apart { LostNodeState::RecoveredApart } else { LostNodeState::Running },
         );
     }
 }
 
-fn note(context: &NodeContext, node: NodeId, found: Found) {
+fn note(context: &NodeContext, node: NodeId, found: LostNodeState) {
     if context.lost_nodes.note(node, found) {
         let NodeTrouble { detail, next, .. } = issue(context, (node, found));
         tracing::warn!("{detail}; {next}");
@@ -96,13 +96,13 @@ pub fn issues(context: &NodeContext) -> impl Iterator<Item = NodeTrouble> {
     context.lost_nodes.recent().into_iter().map(|found| issue(context, found))
 }
 
-fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
+fn issue(context: &NodeContext, (node, found): (NodeId, LostNodeState)) -> NodeTrouble {
     let catalogue = context.catalogue();
     let info = catalogue.removed_nodes().find(|it| it.node == node);
     let other = info
         .map_or_else(|| format!("node {node}"), |it| format!("{} at {}", it.name, it.peer_address));
     let (code, detail, next) = match found {
-        Found::RecoveredApart => (
+        LostNodeState::RecoveredApart => (
             "recovered_apart",
             format!(
                 "{other} was recovered without this node, so two clusters give the same offsets to \
@@ -112,7 +112,7 @@ fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
              DIR --data-dir DATA`, and restore what you need with `dlog cluster restore DIR \
              --topic NAME --as NEW`",
         ),
-        Found::Running => (
+        LostNodeState::Running => (
             "lost_node_runs",
             format!("{other} was removed from the cluster, and is running"),
             "stop it for good; with other lost nodes it could serve clients as a second cluster",
@@ -124,6 +124,6 @@ fn issue(context: &NodeContext, (node, found): (NodeId, Found)) -> NodeTrouble {
         subject,
         detail,
         next: next.into(),
-        warning: found == Found::Running,
+        warning: found == LostNodeState::Running,
     }
 }

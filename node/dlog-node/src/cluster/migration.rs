@@ -6,8 +6,8 @@
 
 use super::readiness::Readiness;
 use super::{audit, registration, upgrade};
-use crate::auth::Caller;
 use crate::state::context::NodeContext;
+use dlog_node_runtime::auth::Caller;
 use dlog_replication::{Command, CommandBody, LEVEL_BEFORE, RaiseLevel, migration};
 use std::error::Error;
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Lets the partitions that are led here forget their silent producers, once group 0 has confirmed
 //! the cluster's `producer.id.expiration.ms`.
 
-use crate::shard::inbox::ShardMessage;
-use crate::shard::replicas::Replicas;
-use crate::shard::replicas::deletions::Confirmed;
 use dlog_core::{LogId, LogIndex};
+use dlog_node_runtime::shard::inbox::ShardMessage;
+use dlog_node_runtime::shard::replicas::Replicas;
+use dlog_node_runtime::shard::replicas::deletions::Confirmed;
 use dlog_replication::Catalogue;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Checks whether clients can reach the nodes at their advertised addresses. The node that computes
 //! the cluster's health connects to each.
 
-use crate::base::config::NodeConfig;
-use crate::base::listen_on::{host_of, is_local};
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::listen_on::{host_of, is_local};
 use dlog_protocol::names;
 use dlog_replication::health::Reason;
 use std::collections::BTreeMap;

@@ -2,10 +2,10 @@
 //! for `/readyz`, for gRPC health and for the metrics, from the moment that its ports are bound
 //! until they are closed.
 
-use crate::base::fatal::note;
-use crate::shard::outbox::Outboxes;
 use crate::state::context::NodeContext;
 use dlog_core::LogId;
+use dlog_node_runtime::base::fatal::note;
+use dlog_node_runtime::shard::outbox::Outboxes;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 

@@ -1,16 +1,16 @@
 //! Creates and deletes this node's replicas as the catalogue intends, after each change of the
 //! catalogue.
 
-use crate::base::limits::room_for_replicas;
-use crate::base::names::name_of_log;
-use crate::peer::address_book::AddressBook;
-use crate::shard::inbox::{NewReplica, ShardMessage};
-use crate::shard::outbox::Outboxes;
-use crate::shard::retention::limits_of;
-use crate::shard::{ShardHandle, shard_of};
 use crate::state::context::NodeContext;
 use dlog_consensus::Membership;
 use dlog_core::{NodeId, ReplicaId};
+use dlog_node_runtime::base::limits::room_for_replicas;
+use dlog_node_runtime::base::names::name_of_log;
+use dlog_node_runtime::peer::address_book::AddressBook;
+use dlog_node_runtime::shard::inbox::{NewReplica, ShardMessage};
+use dlog_node_runtime::shard::outbox::Outboxes;
+use dlog_node_runtime::shard::retention::limits_of;
+use dlog_node_runtime::shard::{ShardHandle, shard_of};
 use dlog_replication::reconcile::LocalAction;
 use dlog_replication::{Catalogue, LocalReplicas};
 use std::collections::{BTreeMap, VecDeque};

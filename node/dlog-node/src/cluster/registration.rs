@@ -2,10 +2,10 @@
 //! initializes the catalogue, unless another one has.
 
 use super::{bootstrap, migration, upgrade};
-use crate::base::random::random;
-use crate::base::version;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
+use dlog_node_runtime::base::random::random;
+use dlog_node_runtime::base::version;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::{
     Command, CommandBody, CommandId, CommandOutcome, FoundCluster, RegisterNode, Rejection,

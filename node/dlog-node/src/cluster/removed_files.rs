@@ -2,9 +2,9 @@
 //! Other segments are reported as damage, so that they are fetched while other replicas have them.
 //! The state store is checked here too, since the scrub reads only segments.
 
-use crate::base::journal_dir::with_dirs;
 use crate::state::context::NodeContext;
 use dlog_core::{ShardId, text};
+use dlog_node_runtime::base::journal_dir::with_dirs;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_storage::directory::identity;
 use dlog_storage::journal_dir::Place;
@@ -89,7 +89,7 @@ fn look_once(
             Err(error) => failure = failure.or(Some(error)),
         }
     }
-    match context.groups.states.database.rescue_log() {
+    match context.coordinator_states.database.rescue_log() {
         Ok(was_removed) => saved.extend(was_removed.then(|| "state/*.log".to_owned())),
         Err(error) => failure = failure.or(Some(error)),
     }
@@ -106,7 +106,7 @@ fn look_once(
 /// Notes damage that would stop the next start.
 fn check_state(context: &NodeContext, look: usize) {
     let known = || context.replicas.state_damaged.lock().expect("no holder panics");
-    let database = &context.groups.states.database;
+    let database = &context.coordinator_states.database;
     let is_damaged = known().is_some();
     let reads_all = (look + 1).is_multiple_of(if is_damaged {
         LOOKS_PER_RECHECK

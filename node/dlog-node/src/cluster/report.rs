@@ -1,13 +1,13 @@
 //! Makes this node's report, and gathers the reports of all other nodes.
 
-use crate::base::clock::wall_clock;
 use crate::cluster::health_issues::{health_issues, space};
-use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Standing, Status};
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::base::clock::wall_clock;
+use dlog_node_runtime::shard::replicas::{ReplicaHandle, ReplicaProgress};
+use dlog_node_runtime::shard::shard_of;
 use dlog_protocol::v1::{
     Compaction, NodeReportRequest, NodeReportResponse, ReplicaReport, ReplicaRole,
 };
@@ -69,7 +69,7 @@ pub async fn local_report(
             handle.log_start().0,
             handle.stored_bytes(),
         );
-        let is_in_all_lists = context.groups.is_in_all_lists(handle.log, context.clock.now());
+        let is_in_all_lists = context.coordinators.is_in_all_lists(handle.log, context.clock.now());
         Some(ReplicaReport { compaction, is_in_all_lists, ..report })
     };
     NodeReportResponse {
@@ -80,7 +80,7 @@ pub async fn local_report(
         wall_clock_ms: Some(wall_clock().0),
         level: dlog_replication::LEVEL,
         direct_address,
-        room_replicas: crate::base::limits::room_for_replicas(&context.config.data_dir),
+        room_replicas: dlog_node_runtime::base::limits::room_for_replicas(&context.config.data_dir),
         memory_bytes: context.config.memory.bytes(),
         replicas_max: Some(context.config.memory.replicas_max()),
         replicas: wanted.iter().filter_map(replica).collect(),

@@ -1,11 +1,9 @@
 //! Measures the figures of [`Recent`](dlog_metrics::recent::Recent) every ten seconds.
 
 use crate::state::context::NodeContext;
-use crate::state::groups::TopicLag;
 use dlog_consensus::Role;
 use dlog_core::{ReplicaId, TopicId};
 use dlog_metrics::histogram::Reading;
-use dlog_metrics::recent::UNKNOWN;
 use dlog_metrics::{Metrics, process};
 use dlog_protocol::Acks;
 use dlog_protocol::v1::RecentFigures;
@@ -116,20 +114,6 @@ impl Marks {
     }
 }
 
-/// The lag of each group in all its topics.
-fn lags(of_topics: &[TopicLag]) -> BTreeMap<String, i64> {
-    let mut sums = BTreeMap::new();
-    for lag in of_topics {
-        let sum: &mut i64 = sums.entry(lag.group.clone()).or_default();
-        *sum = if lag.is_partial || *sum == UNKNOWN {
-            UNKNOWN
-        } else {
-            sum.saturating_add_unsigned(lag.records)
-        };
-    }
-    sums
-}
-
 /// Takes samples until the node stops.
 pub async fn keep(context: Arc<NodeContext>) {
     let mut tick = tokio::time::interval(EVERY);
@@ -145,7 +129,7 @@ pub async fn keep(context: Arc<NodeContext>) {
         let now = Counts::of(&context.metrics);
         let node = now.since(&before, &context);
         let topics = marks.advance(&context);
-        context.metrics.recent.add(node, topics, lags(&context.groups.lags()));
+        context.metrics.recent.add(node, topics, context.coordinators.lag_by_group());
         before = now;
     }
 }
@@ -154,18 +138,6 @@ pub async fn keep(context: Arc<NodeContext>) {
 mod tests {
     use super::*;
     use dlog_metrics::histogram::Histogram;
-
-    #[test]
-    fn a_lag_with_a_part_missing_is_unknown() {
-        let lag = |group: &str, is_partial| TopicLag {
-            group: group.into(),
-            records: 4,
-            is_partial,
-            ..TopicLag::default()
-        };
-        let found = lags(&[lag("a", false), lag("a", false), lag("b", true), lag("b", false)]);
-        assert_eq!((found["a"], found["b"]), (8, UNKNOWN));
-    }
 
     #[test]
     fn one_slow_ack_of_a_hundred_is_left_out() {

@@ -7,9 +7,9 @@ mod probe;
 
 pub use probe::{probe, remote};
 
-use crate::base::random::random_seed;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
+use dlog_node_runtime::base::random::random_seed;
 use dlog_protocol::v1::{ProbeStep, ProbeTierRequest, TierCheck};
 use dlog_tier::StoreError;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,10 +5,10 @@ mod claim;
 
 use super::{leads_here, tier_check};
 use crate::state::context::NodeContext;
-use crate::tier::remote::{Comparison, Remote};
 use bytes::Bytes;
 use claim::{Claim, Event};
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::tier::remote::{Comparison, Remote};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::DeletedObjects;
 use dlog_storage::directory::timers::Wait;

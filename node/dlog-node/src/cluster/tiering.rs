@@ -2,16 +2,16 @@
 //! rounds return. All of it runs on the store's runtime, so nothing else waits for the store.
 
 use super::tier_watch;
-use crate::base::random::{random, random_seed};
-use crate::shard::inbox::{ReplyResult, ShardMessage};
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::retention::{confirmed_log_start, limits_of};
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
-use crate::tier::remote::Remote;
 use dlog_consensus::{Reply, Role};
 use dlog_core::tier::Entry;
 use dlog_core::{LogId, ReplicaId};
+use dlog_node_runtime::base::random::{random, random_seed};
+use dlog_node_runtime::shard::inbox::{ReplyResult, ShardMessage};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::retention::{confirmed_log_start, limits_of};
+use dlog_node_runtime::shard::shard_of;
+use dlog_node_runtime::tier::remote::Remote;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_shard::{CommitterMessage, SegmentCommand};

@@ -3,11 +3,11 @@
 //! restart.
 
 use super::producer_expiry::{self, Sweep};
-use crate::shard::inbox::ShardMessage;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_consensus::{RETRIES_END_AFTER, Role};
 use dlog_core::{LogIndex, MonotonicTime, ReplicaId};
+use dlog_node_runtime::shard::inbox::ShardMessage;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_storage::OsDisk;
 use dlog_storage::directory::timers::{self, ReplicaTimers};
 use std::collections::BTreeMap;

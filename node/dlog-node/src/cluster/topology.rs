@@ -1,11 +1,11 @@
 //! Tells the shards how far away the other nodes are, which of them should lead, and how fast
 //! replicas may catch up.
 
-use crate::shard::inbox::ShardMessage;
-use crate::shard::replicator::TICK;
 use crate::state::context::NodeContext;
 use dlog_consensus::Topology;
 use dlog_core::NodeId;
+use dlog_node_runtime::shard::inbox::ShardMessage;
+use dlog_node_runtime::shard::replicator::TICK;
 use dlog_replication::Catalogue;
 use dlog_replication::leader_racks::LeaderRacks;
 use std::collections::BTreeMap;

@@ -1,10 +1,10 @@
 //! Finds how many records follow given offsets. Only the leaders of the logs know that.
 
 use crate::cluster::report::REPORT_TIMEOUT;
-use crate::shard::read::PartitionReader;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::{LogId, NodeId, Offset};
+use dlog_node_runtime::shard::read::PartitionReader;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::v1::{LogPlace, UnreadRecords};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

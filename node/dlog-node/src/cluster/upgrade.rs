@@ -1,12 +1,12 @@
 //! Feature levels. The cluster uses only what the previous version supports until an operator
 //! finishes the upgrade. After that, older versions are refused.
 
-use crate::base::version;
 use crate::cluster::report;
-use crate::peer::hello::HelloCheck;
 use crate::state::context::NodeContext;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::base::version;
+use dlog_node_runtime::peer::hello::HelloCheck;
 use dlog_protocol::v1::NodeReportResponse;
 use dlog_replication::migration::{self, Levels};
 use dlog_replication::{Catalogue, LEVEL_BEFORE};

@@ -2,10 +2,10 @@
 //! replaces a voter that has been lost for long by one that is in sync.
 
 use super::registration::command;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_consensus::{Role, Status};
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::shard::shard_of;
 use dlog_replication::voters::{Observed, improve};
 use dlog_replication::{CommandBody, CommandOutcome};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Damage that stops a node's start, and the ways back from it.
 
-use crate::base::config::NodeConfig;
-use crate::base::errors::StartError;
 use dlog_core::{LogIndex, ShardId, text};
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::StartError;
 use dlog_replication::catalogue::LoadError;
 use dlog_shard::restore::RestoreError;
 use dlog_storage::directory::identity;

@@ -1,30 +1,30 @@
 //! The parts of a node without sockets: its shards, the apply threads, and the replicas found on
 //! the disk.
 
-use crate::base::clock::Clock;
-use crate::base::clock::agreement::ClockAgreement;
-use crate::base::config::NodeConfig;
-use crate::base::errors::StartError;
-use crate::base::names::Names;
-use crate::base::trash::Trash;
-use crate::base::version;
 use crate::cluster::confirmations;
-use crate::shard::apply::{self, ApplyMessage, ApplySenders, StateMachine};
-use crate::shard::confirmation::Confirmation;
-use crate::shard::inbox::{Inbox, NewReplica, ShardMessage};
-use crate::shard::outbox::Outboxes;
-use crate::shard::replicas::Replicas;
-use crate::shard::replicas::current::CatalogueReads;
-use crate::shard::scrub::Scrub;
-use crate::shard::start::{self, ShardThreads};
-use crate::shard::synced::SyncedGroups;
-use crate::shard::{ShardHandle, shard_of};
-use crate::state::groups::states::{States, StatesMachine};
+use crate::state::coordinator_states::{States, StatesMachine};
 use crate::state::machine::{AppliedWatch, CatalogueMachine};
-use crate::tier::Tier;
 use dlog_consensus::{Membership, StateFound, Topology};
 use dlog_core::{LogId, LogIndex, ReplicaId, ShardId, Term, limits};
 use dlog_metrics::Metrics;
+use dlog_node_runtime::base::clock::Clock;
+use dlog_node_runtime::base::clock::agreement::ClockAgreement;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::base::names::Names;
+use dlog_node_runtime::base::trash::Trash;
+use dlog_node_runtime::base::version;
+use dlog_node_runtime::shard::apply::{self, ApplyMessage, ApplySenders, StateMachine};
+use dlog_node_runtime::shard::confirmation::Confirmation;
+use dlog_node_runtime::shard::inbox::{Inbox, NewReplica, ShardMessage};
+use dlog_node_runtime::shard::outbox::Outboxes;
+use dlog_node_runtime::shard::replicas::Replicas;
+use dlog_node_runtime::shard::replicas::current::CatalogueReads;
+use dlog_node_runtime::shard::scrub::Scrub;
+use dlog_node_runtime::shard::start::{self, ShardThreads};
+use dlog_node_runtime::shard::synced::SyncedGroups;
+use dlog_node_runtime::shard::{ShardHandle, shard_of};
+use dlog_node_runtime::tier::Tier;
 use dlog_replication::bootstrap::group_zero_replica;
 use dlog_replication::reconcile::LocalReplica;
 use dlog_replication::{Catalogue, LocalReplicas};
@@ -151,7 +151,7 @@ pub fn start(
     let (machine, catalogue, applied) =
         CatalogueMachine::new(store, group_zero_inbox, disk_senders.clone())?;
     check_catalogue(config, &catalogue.borrow())?;
-    crate::base::journal_dir::settle(config, identity, disk)?;
+    dlog_node_runtime::base::journal_dir::settle(config, identity, disk)?;
     // This must reach each shard before its first tick.
     let abstains = catalogue.borrow().needs_migration();
     let topology = Arc::new(Topology { abstains, ..Topology::default() });
@@ -296,7 +296,7 @@ fn spawn_apply(
 ) -> anyhow::Result<JoinHandle<()>> {
     let run = move || {
         if let Err(error) = apply::run(machine, &queue, disks) {
-            crate::base::fatal::fatal(&format!("the state store failed: {error}"));
+            dlog_node_runtime::base::fatal::fatal(&format!("the state store failed: {error}"));
         }
     };
     Ok(std::thread::Builder::new().name(name.to_owned()).spawn(run)?)

@@ -1,10 +1,10 @@
 //! Initializes authentication, and warns at the start about settings that expose the node or keep
 //! clients out.
 
-use crate::auth::Auth;
-use crate::base::config::NodeConfig;
-use crate::base::listen_on::{host_of, is_local};
 use crate::cluster::health_issues::addresses;
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::listen_on::{host_of, is_local};
 use dlog_replication::Catalogue;
 use dlog_storage::Identity;
 

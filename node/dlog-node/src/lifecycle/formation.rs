@@ -1,15 +1,15 @@
 //! Turns a data directory into a node of a cluster: loads or generates the identity, forms the
 //! cluster if it is new, and numbers this start.
 
-use crate::base::config::NodeConfig;
-use crate::base::errors::StartError;
-use crate::base::random::random_seed;
-use crate::base::{journal_dir, version};
 use crate::cluster::bootstrap::{self, BootstrapState};
 use crate::cluster::joining;
 use crate::cluster::readiness::Readiness;
 use anyhow::bail;
 use dlog_core::{NodeId, ShardId, text};
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::StartError;
+use dlog_node_runtime::base::random::random_seed;
+use dlog_node_runtime::base::{journal_dir, version};
 use dlog_storage::directory::{boots, identity};
 use dlog_storage::space::space_keeper::with_room;
 use dlog_storage::{ClusterId, DirectoryId, Disk, Identity, OsDisk};

@@ -1,18 +1,8 @@
 //! The state that the services of a running node share.
 
-use crate::auth::Auth;
-use crate::base::clock::Clock;
-use crate::base::clock::agreement::ClockAgreement;
-use crate::base::config::NodeConfig;
-use crate::base::errors::not_leader;
-use crate::base::grouped_log::GroupedLog;
-use crate::peer::links::LinkWatch;
-use crate::peer::pool::PeerPool;
-use crate::peer::presence::Presence;
-use crate::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
-use crate::shard::{ShardHandle, shard_of};
+use crate::state::coordinator_states::States;
+use crate::state::coordinators::Coordinators;
 use crate::state::group_zero::GroupZero;
-use crate::state::groups::Groups;
 use crate::state::ids::Ids;
 use crate::state::producer_ids::ProducerIds;
 use crate::state::snapshot::SharedSnapshot;
@@ -22,6 +12,17 @@ use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId, Offset, Term};
 use dlog_memory::Memory;
 use dlog_metrics::Metrics;
+use dlog_node_runtime::auth::Auth;
+use dlog_node_runtime::base::clock::Clock;
+use dlog_node_runtime::base::clock::agreement::ClockAgreement;
+use dlog_node_runtime::base::config::NodeConfig;
+use dlog_node_runtime::base::errors::not_leader;
+use dlog_node_runtime::base::grouped_log::GroupedLog;
+use dlog_node_runtime::peer::links::LinkWatch;
+use dlog_node_runtime::peer::pool::PeerPool;
+use dlog_node_runtime::peer::presence::Presence;
+use dlog_node_runtime::shard::replicas::{ReplicaHandle, ReplicaProgress, Replicas};
+use dlog_node_runtime::shard::{ShardHandle, shard_of};
 use dlog_protocol::{status, v1};
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::NodeInfo;
@@ -56,8 +57,9 @@ pub struct NodeContext {
     pub(crate) group_zero: GroupZero,
     /// Authentication and authorization.
     pub(crate) auth: Arc<Auth>,
-    /// The coordinators of consumer groups on this node.
-    pub(crate) groups: Arc<Groups>,
+    /// The stored states of this node's replicas of the coordinators' logs.
+    pub(crate) coordinator_states: States,
+    pub(crate) coordinators: Arc<dyn Coordinators>,
     /// The producer ids that the node has allocated and not yet assigned.
     pub(crate) producer_ids: Arc<ProducerIds>,
     /// The unique ids that the node gives to clients.
@@ -153,6 +155,35 @@ impl NodeContext {
 
     pub fn auth(&self) -> &Arc<Auth> {
         &self.auth
+    }
+
+    pub fn peers(&self) -> &Arc<PeerPool> {
+        &self.peers
+    }
+
+    pub fn replicas(&self) -> &Arc<Replicas> {
+        &self.replicas
+    }
+
+    pub fn coordinator_states(&self) -> &States {
+        &self.coordinator_states
+    }
+
+    /// The catalogue, and each later one.
+    pub fn watch_catalogue(&self) -> watch::Receiver<Arc<Catalogue>> {
+        self.catalogue.clone()
+    }
+
+    /// Checks the cluster id in the request of another node.
+    ///
+    /// # Errors
+    /// `wrong_cluster`.
+    pub fn check_cluster(&self, cluster: &[u8]) -> Result<(), ErrorDetail> {
+        if cluster == self.identity.cluster.0 {
+            return Ok(());
+        }
+        let text = "the call comes from a node of another cluster";
+        Err(ErrorDetail::rejected(ErrorCode::WrongCluster, Stage::Connection, text))
     }
 
     pub fn memory(&self) -> &Arc<Memory> {

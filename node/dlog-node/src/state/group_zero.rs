@@ -3,13 +3,13 @@
 //! its own write.
 
 use super::machine::AppliedWatch;
-use crate::peer::pool::PeerPool;
-use crate::shard::inbox::ShardMessage;
-use crate::shard::replicas::Replicas;
 use bytes::Bytes;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{LogId, LogIndex, NodeId};
+use dlog_node_runtime::peer::pool::PeerPool;
+use dlog_node_runtime::shard::inbox::ShardMessage;
+use dlog_node_runtime::shard::replicas::Replicas;
 use dlog_replication::{Catalogue, Command, CommandBody, CommandOutcome};
 use std::collections::BTreeSet;
 use std::sync::Arc;

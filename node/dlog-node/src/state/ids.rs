@@ -7,12 +7,12 @@ mod tests;
 
 pub use generator::{CEILING_FILE, ceiling_time};
 
-use crate::base::clock::{Clock, show_time, wall_clock};
-use crate::base::errors::shutting_down;
-use crate::base::fatal::fatal;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
 use dlog_core::unique_id::{self, EPOCH, NODE_MAX, PER_MILLISECOND};
 use dlog_core::{MonotonicTime, NodeId, TimestampMs};
+use dlog_node_runtime::base::clock::{Clock, show_time, wall_clock};
+use dlog_node_runtime::base::errors::shutting_down;
+use dlog_node_runtime::base::fatal::fatal;
 use dlog_storage::{OsDisk, StorageError};
 use generator::{Generator, Refusal, since_epoch_ms};
 use std::ops::Range;

@@ -1,9 +1,9 @@
 //! [`Leaderships`]: the node's [`Balancer`], and what it needs to know of the node.
 
 use super::context::NodeContext;
-use crate::base::clock::agreement::Verdict;
-use crate::shard::shard_of;
 use dlog_core::{LogId, MonotonicTime, NodeId};
+use dlog_node_runtime::base::clock::agreement::Verdict;
+use dlog_node_runtime::shard::shard_of;
 use dlog_replication::connectivity::{Check, Checks};
 use dlog_replication::leadership::{Balancer, Conditions, Fitness, Leadership, Reason};
 use std::sync::atomic::AtomicBool;

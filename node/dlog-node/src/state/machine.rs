@@ -4,11 +4,11 @@
 //! the applied index in one batch of the state store, then publish the new catalogue and report the
 //! index to the replicator. Group 0's snapshots read the state here, and replace it.
 
-use crate::shard::apply::StateMachine;
-use crate::shard::inbox::{Inbox, ShardMessage};
 use bytes::Bytes;
 use dlog_consensus::StateImage;
 use dlog_core::{Frame, LogIndex, ReplicaId};
+use dlog_node_runtime::shard::apply::StateMachine;
+use dlog_node_runtime::shard::inbox::{Inbox, ShardMessage};
 use dlog_replication::Catalogue;
 use dlog_shard::{CommitterMessage, SegmentCommand};
 use dlog_storage::{StateStore, StorageError};

@@ -2,9 +2,9 @@
 //! it is synced.
 
 use super::*;
-use crate::shard::apply::ApplyMessage;
 use dlog_core::limits::STATE_BYTES_MAX;
 use dlog_core::{FrameKind, LogId, NodeId, Term};
+use dlog_node_runtime::shard::apply::ApplyMessage;
 use dlog_replication::command::{Command, CommandBody, CommandId, RegisterNode};
 use dlog_shard::StateWork;
 use dlog_shard::{CommitterMessage, SegmentCommand};
@@ -189,7 +189,8 @@ fn a_full_disk_holds_the_state_back_and_loses_nothing() {
         let frames = vec![register(node)];
         messages.send(ApplyMessage::Work(replica(), StateWork::Commands(frames))).expect("open");
     }
-    let running = std::thread::spawn(move || crate::shard::apply::run(thread, &queue, disks));
+    let running =
+        std::thread::spawn(move || dlog_node_runtime::shard::apply::run(thread, &queue, disks));
     let applied =
         std::iter::from_fn(|| shard.blocking_recv()).take(3).map(|message| match message {
             ShardMessage::Applied { index, .. } => index.0,

@@ -1,8 +1,8 @@
 //! The state of the cluster according to the reports of all nodes: leaders and progress.
 
 use super::open_listeners;
-use crate::base::names::name_of_log;
 use dlog_core::{LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
+use dlog_node_runtime::base::names::name_of_log;
 use dlog_protocol::v1::{NodeReportResponse, NodeTrouble, ReplicaReport};
 use dlog_replication::health::{self, NodeReport, Reason};
 use dlog_replication::leadership::{Conditions, Fitness, Follower, Leadership, Transfer};

@@ -1,15 +1,15 @@
 //! Plays group 0 and one coordinator's log for a [`PlayedNode`], whose catalogue can be behind.
 
-use crate::shard::apply::StateMachine;
-use crate::shard::inbox::{Inbox, ShardMessage};
-use crate::shard::replicas::{ReplicaHandle, ReplicaProgress};
-use crate::state::groups::log_of;
-use crate::state::groups::states::StatesMachine;
+use crate::state::coordinator_states::StatesMachine;
+use crate::state::coordinator_states::log_of;
 use crate::testing::{PlayedNode, apply, leading};
 use bytes::Bytes;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Frame, FrameKind, LogId, LogIndex, NodeId, Offset, ReplicaId, Term};
+use dlog_node_runtime::shard::apply::StateMachine;
+use dlog_node_runtime::shard::inbox::{Inbox, ShardMessage};
+use dlog_node_runtime::shard::replicas::{ReplicaHandle, ReplicaProgress};
 use dlog_replication::Catalogue;
 use dlog_replication::command::{CommandBody, CreateCoordinators};
 use std::ops::Deref;
@@ -83,7 +83,7 @@ impl<N: Deref<Target = PlayedNode>> Coordinating<N> {
         );
         let log = log_of(dlog_groups::coordinator_of(group));
         let replica = ReplicaId::new(NodeId(1), 1001);
-        let states = node.context.groups.states.clone();
+        let states = node.context.coordinator_states.clone();
         let mut machine =
             StatesMachine { states, inboxes: vec![Inbox::new().0], disks: Vec::new() };
         let mut index = LogIndex::ZERO;

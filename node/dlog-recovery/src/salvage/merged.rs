@@ -112,7 +112,7 @@ impl<D: Disk> Source<D> {
 impl<D: Disk> Merged<D> {
     /// # Errors
     /// If replicas that are in use have different histories.
-    pub fn of(mut all: Vec<Source<D>>) -> Result<Merged<D>, Fork> {
+    pub fn merge(mut all: Vec<Source<D>>) -> Result<Merged<D>, Fork> {
         all.sort_by_key(|it| it.is_aside);
         let mut sources = Vec::<Source<D>>::new();
         let mut forked_aside = Vec::new();

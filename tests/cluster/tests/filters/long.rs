@@ -1,4 +1,4 @@
-//! What a filter saves, and what it costs others. The printed times need an optimised binary.
+//! What a filter saves. The printed times need an optimised binary.
 
 use super::protocol::{read, request};
 use super::{LATE, late};
@@ -102,47 +102,5 @@ fn time_of_a_condition_on_json_beside_jq() {
         expected.len(),
         input.len()
     );
-    cluster.finish();
-}
-
-/// The p99 of a producer's acks in milliseconds, while `dlog consume` reads the flights again and
-/// again.
-fn p99_beside(cluster: &Cluster, flags: &[&str]) -> f64 {
-    let duration = short_or_full("500ms", "4s");
-    let line = format!(
-        "bench produce --topic acks --rate 1000 --warm-up 300ms --duration {duration} -o json"
-    );
-    let bench = cluster.dlog(line.split(' '));
-    let bench = std::thread::spawn(|| bench.ok().json());
-    while !bench.is_finished() {
-        let mut reader = verb::command(&cluster.servers());
-        assert!(
-            reader
-                .args(["consume", "flights"])
-                .args(flags)
-                .stdout(Stdio::null())
-                .status()
-                .expect("runs")
-                .success()
-        );
-    }
-    bench.join().expect("no error")["p99_ms"].as_f64().expect("a time")
-}
-
-#[test]
-fn latency_of_acks_beside_a_filtered_reader() {
-    let turn = Turn::alone("filters-acks");
-    let cluster = Cluster::start(&turn, 3);
-    load(&cluster, "flights", &Input::chosen(), "none");
-    cluster.create_topic("acks", 3, &[]);
-    let rounds =
-        (0..short_or_full(1, 5)).map(|_| (p99_beside(&cluster, &[]), p99_beside(&cluster, &LATE)));
-    let (plain, filtered): (Vec<f64>, Vec<f64>) = rounds.unzip();
-    eprintln!(
-        "p99 of acks in ms, by round: {plain:.1?} beside an unfiltered reader, {filtered:.1?} \
-         beside a filtered one"
-    );
-    let ratio = median(filtered) / median(plain);
-    eprintln!("the median is {ratio:.2} times as long beside the filtered reader");
     cluster.finish();
 }

@@ -11,7 +11,7 @@ pub const TOPIC: &str = "jobs";
 pub const QUEUE: &str = "app.lasting";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum JobFate {
     Ready,
     Locked,
     Delayed,
@@ -22,18 +22,18 @@ enum State {
 }
 
 /// What a worker does with the jobs of a take, in turn, and the command for that.
-const OUTCOMES: [(State, Option<&str>); 5] = [
-    (State::Accepted, Some("accept")),
-    (State::Locked, None),
-    (State::Dead, Some("reject")),
-    (State::Ready, Some("release --delay 0s")),
-    (State::Delayed, Some("release --delay 1d")),
+const OUTCOMES: [(JobFate, Option<&str>); 5] = [
+    (JobFate::Accepted, Some("accept")),
+    (JobFate::Locked, None),
+    (JobFate::Dead, Some("reject")),
+    (JobFate::Ready, Some("release --delay 0s")),
+    (JobFate::Delayed, Some("release --delay 1d")),
 ];
 
 /// The model has the jobs in the order of their offsets.
 #[derive(Clone, Debug)]
 pub struct Job {
-    state: State,
+    state: JobFate,
     deliveries: u64,
     /// That of its last delivery.
     receipt: String,
@@ -51,14 +51,14 @@ pub fn work(life: &mut Life) {
     }
     life.note(format!("work on {QUEUE}"));
     retry_dead(life);
-    for offset in offsets_in(&life.jobs, State::Locked) {
-        settle(life, offset, State::Ready, Some("release --delay 0s"));
+    for offset in offsets_in(&life.jobs, JobFate::Locked) {
+        settle(life, offset, JobFate::Ready, Some("release --delay 0s"));
     }
     life.user(&format!("queue alter {QUEUE} --delay-max 2d --timeout 60s")).ok();
     life.user(&format!("produce {TOPIC} --delay 1d --timeout 60s")).stdin("never\n").ok();
-    life.jobs.push(Job { state: State::Scheduled, deliveries: 0, receipt: String::new() });
+    life.jobs.push(Job { state: JobFate::Scheduled, deliveries: 0, receipt: String::new() });
     produce(life, OUTCOMES.len());
-    let ready = offsets_in(&life.jobs, State::Ready);
+    let ready = offsets_in(&life.jobs, JobFate::Ready);
     let taken = take(|line| life.user(line), &ready);
     for ((offset, job), &(state, verb)) in taken.into_iter().zip(OUTCOMES.iter().cycle()) {
         assert_eq!(
@@ -75,7 +75,7 @@ pub fn work(life: &mut Life) {
 
 /// Retries the dead jobs if there are several.
 fn retry_dead(life: &mut Life) {
-    let dead = offsets_in(&life.jobs, State::Dead);
+    let dead = offsets_in(&life.jobs, JobFate::Dead);
     let listed = life.user(&format!("queue jobs {QUEUE} --state dead -o json --timeout 60s")).run();
     let kept = Vec::from_iter(
         listed.json_lines().iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
@@ -87,25 +87,26 @@ fn retry_dead(life: &mut Life) {
     if kept.len() > 1 {
         life.user(&format!("queue retry {QUEUE} --dead --timeout 60s")).ok();
         for offset in kept {
-            life.jobs[offset] = Job { state: State::Ready, deliveries: 0, receipt: String::new() };
+            life.jobs[offset] =
+                Job { state: JobFate::Ready, deliveries: 0, receipt: String::new() };
         }
     }
 }
 
-fn offsets_in(jobs: &[Job], state: State) -> Vec<usize> {
+fn offsets_in(jobs: &[Job], state: JobFate) -> Vec<usize> {
     (0..jobs.len()).filter(|offset| jobs[*offset].state == state).collect()
 }
 
 fn produce(life: &mut Life, count: usize) {
     let offsets = life.jobs.len()..life.jobs.len() + count;
     life.jobs
-        .resize(offsets.end, Job { state: State::Ready, deliveries: 0, receipt: String::new() });
+        .resize(offsets.end, Job { state: JobFate::Ready, deliveries: 0, receipt: String::new() });
     let lines = String::from_iter(offsets.map(|offset| format!("job {offset}\n")));
     life.user(&format!("produce {TOPIC} --timeout 60s")).stdin(lines).ok();
 }
 
 /// The command fails if the job's lock was lost.
-fn settle(life: &mut Life, offset: usize, state: State, verb: Option<&str>) {
+fn settle(life: &mut Life, offset: usize, state: JobFate, verb: Option<&str>) {
     if let Some(verb) = verb {
         life.user(&format!("queue {verb} {QUEUE} {} --timeout 60s", life.jobs[offset].receipt))
             .ok();
@@ -125,7 +126,7 @@ fn take(dlog: impl Fn(&str) -> Verb, offsets: &[usize]) -> BTreeMap<usize, Job> 
             );
             let receipt = line["receipt"].as_str().expect("a receipt").to_owned();
             let job = Job {
-                state: State::Locked,
+                state: JobFate::Locked,
                 deliveries: line["delivery"].as_u64().expect("a number"),
                 receipt,
             };
@@ -141,9 +142,10 @@ pub fn count(life: &mut Life) {
         return;
     }
     super::letters::count(life);
-    let [ready, locked, delayed, dead] = [State::Ready, State::Locked, State::Delayed, State::Dead]
-        .map(|state| offsets_in(&life.jobs, state).len());
-    let scheduled = offsets_in(&life.jobs, State::Scheduled).len();
+    let [ready, locked, delayed, dead] =
+        [JobFate::Ready, JobFate::Locked, JobFate::Delayed, JobFate::Dead]
+            .map(|state| offsets_in(&life.jobs, state).len());
+    let scheduled = offsets_in(&life.jobs, JobFate::Scheduled).len();
     // A leader whose clock wasn't confirmed yet has asked for a short wait, after which the job
     // counts as ready.
     let allowed = (0..=scheduled)
@@ -159,7 +161,7 @@ pub fn count(life: &mut Life) {
 
 /// The queue's start offset: that of its first unfinished job.
 pub fn start(jobs: &[Job]) -> usize {
-    jobs.iter().take_while(|job| matches!(job.state, State::Accepted | State::Dead)).count()
+    jobs.iter().take_while(|job| matches!(job.state, JobFate::Accepted | JobFate::Dead)).count()
 }
 
 /// A restored queue delivers the jobs that were ready or locked, and keeps the delayed and dead ones.
@@ -169,7 +171,7 @@ pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
         return;
     }
     let dlog = |line: &str| cluster.dlog(line.split(' '));
-    let is_due = |offset: &usize| matches!(saved[*offset].state, State::Ready | State::Locked);
+    let is_due = |offset: &usize| matches!(saved[*offset].state, JobFate::Ready | JobFate::Locked);
     let taken = take(dlog, &Vec::from_iter((start(saved)..saved.len()).filter(is_due)));
     for (offset, job) in &taken {
         assert_eq!(job.deliveries, saved[*offset].deliveries + 1, "the restored job {offset}");
@@ -180,9 +182,9 @@ pub fn assert_restored(cluster: &Cluster, saved: &[Job]) {
             jobs.iter().map(|job| job["offset"].as_u64().expect("a number") as usize),
         )
     };
-    let waiting = [State::Delayed, State::Scheduled].map(|state| offsets_in(saved, state));
+    let waiting = [JobFate::Delayed, JobFate::Scheduled].map(|state| offsets_in(saved, state));
     assert_eq!(listed("delayed"), BTreeSet::from_iter(waiting.concat()));
-    assert_eq!(listed("dead"), BTreeSet::from_iter(offsets_in(saved, State::Dead)));
+    assert_eq!(listed("dead"), BTreeSet::from_iter(offsets_in(saved, JobFate::Dead)));
     dlog(&format!("queue accept {QUEUE}")).args(taken.values().map(|job| &job.receipt)).ok();
     dlog(&format!("queue delete {QUEUE} --yes")).ok();
 }

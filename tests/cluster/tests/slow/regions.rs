@@ -2,12 +2,8 @@
 
 use crate::transactions::Writer;
 use dlog_cluster_tests::relay::Relay;
-use dlog_cluster_tests::{Cluster, NodeOptions, Ran, Random, Scrape, Turn, Verb, wait};
+use dlog_cluster_tests::{Cluster, NodeOptions, Random, Scrape, Turn, Verb, wait};
 use std::time::{Duration, Instant};
-
-fn dlog(cluster: &Cluster, line: &str) -> Ran {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
-}
 
 #[test]
 fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
@@ -25,7 +21,7 @@ fn nodes_that_are_400_ms_apart_form_a_cluster_with_tls_and_replace_a_leader() {
     cluster.nodes[leader].start();
     cluster.nodes[leader].wait_ready();
     cluster.wait_healthy();
-    assert_eq!(dlog(&cluster, "consume orders").text(), "first\nsecond\n");
+    assert_eq!(cluster.ok("consume orders").text(), "first\nsecond\n");
     wait::until_ok("n1 has measured both links", wait::LONG, || {
         let both = Scrape::of(&cluster.nodes[0]).sum("dlog_peer_round_trip_seconds", "");
         if both >= 2.0 * ROUND_TRIP.as_secs_f64() {
@@ -55,7 +51,7 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
     cluster.wait_healthy();
     cluster.create_topic("old", 6, &[]);
     Writer::new(&cluster, "first").commit("old", 0, &["first"]);
-    let changed = dlog(&cluster, "cluster defaults --config leader.racks=nera,near");
+    let changed = cluster.ok("cluster defaults --config leader.racks=nera,near");
     assert_eq!(changed.text(), "leader.racks=nera,near  (no node is in rack nera)\n");
     wait_leads(&cluster, 0, 0);
     let transfer = cluster.dlog("partition transfer old/0 --to n1".split(' ')).run();
@@ -63,7 +59,7 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
         transfer.code != Some(0) && transfer.stderr.contains("leader.racks=nera,near prefers n"),
         "{transfer}"
     );
-    assert_eq!(dlog(&cluster, "consume old --node n1").text(), "first\n");
+    assert_eq!(cluster.ok("consume old --node n1").text(), "first\n");
 
     cluster.nodes[1].kill();
     wait_leads(&cluster, 2, LOGS);
@@ -77,9 +73,9 @@ fn leaders_stay_in_the_preferred_rack_while_it_can_lead() {
     cluster.nodes[0].start();
     cluster.nodes[0].wait_ready();
     wait_leads(&cluster, 0, 3);
-    dlog(&cluster, "topic alter own --config leader.racks=");
+    cluster.ok("topic alter own --config leader.racks=");
     wait_leads(&cluster, 0, 0);
-    dlog(&cluster, "topic alter old --config leader.racks=none");
+    cluster.ok("topic alter old --config leader.racks=none");
     wait_leads(&cluster, 0, 2);
     cluster.finish();
 }
@@ -94,7 +90,7 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     cluster.create_topic("orders", 1, &["--config", "leader.racks=a"]);
     wait::until("n1 leads", wait::LONG, || (cluster.leader_of("orders", 0) == "n1").then_some(()));
     // At this rate, the backlog takes an hour and a half.
-    dlog(&cluster, "cluster defaults --config replication.throttled.rate=1KiB");
+    cluster.ok("cluster defaults --config replication.throttled.rate=1KiB");
     let mut random = Random::of_seed(1);
     let mut line =
         |_| String::from_iter((0..1000).map(|_| char::from(b'!' + random.below(90) as u8))) + "\n";
@@ -115,7 +111,7 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     let before = sent(&cluster, "n2");
     cluster.nodes[1].start();
     cluster.nodes[1].wait_ready();
-    dlog(&cluster, "topic create news --replicas 1");
+    cluster.ok("topic create news --replicas 1");
     wait::until("n2 knows the new topic", wait::LONG, || {
         let listed =
             Verb::new(&cluster.nodes[1].options().client_address(), ["topic", "list"]).run();
@@ -124,7 +120,7 @@ fn the_limit_for_catching_up_holds_back_no_acknowledgement_and_can_be_raised() {
     cluster.produce("orders --timeout 60s", "n3 acknowledges this\n");
     let held = sent(&cluster, "n2") - before;
     assert!(held < BACKLOG_BYTES / 2.0, "n2 has got {held} bytes");
-    dlog(&cluster, "cluster defaults --config replication.throttled.rate=10MiB");
+    cluster.ok("cluster defaults --config replication.throttled.rate=10MiB");
     cluster.wait_healthy();
     assert!(sent(&cluster, "n2") - before > BACKLOG_BYTES / 2.0);
     assert!(
@@ -166,18 +162,18 @@ fn the_limit_holds_back_no_voter_that_shares_a_read_with_a_new_replica() {
     let turn = Turn::take("regions-throttle-shared");
     let mut cluster = Cluster::start(&turn, 4);
     cluster.create_topic("t", 1, &["--replicas", "3"]);
-    dlog(&cluster, "partition move t/0 --replicas n2,n3,n4 --wait");
-    dlog(&cluster, "partition transfer t/0 --to n2 --wait");
-    dlog(&cluster, "cluster defaults --config replication.throttled.rate=100KiB");
+    cluster.ok("partition move t/0 --replicas n2,n3,n4 --wait");
+    cluster.ok("partition transfer t/0 --to n2 --wait");
+    cluster.ok("cluster defaults --config replication.throttled.rate=100KiB");
     cluster.nodes[2].kill();
     let large = format!("{}\n", "x".repeat(200_000));
     cluster.produce("t --compression none --batch-bytes 256KiB --timeout 60s", large.repeat(40));
-    dlog(&cluster, "partition move t/0 --replicas n2,n1,n4");
+    cluster.ok("partition move t/0 --replicas n2,n1,n4");
     wait::until("the new replica has some records", wait::LONG, || {
         let received = r#"dlog_peer_received_bytes_total{peer="n2"}"#;
         (Scrape::of(&cluster.nodes[0]).value(received) > 600_000.0).then_some(())
     });
-    dlog(&cluster, "cluster defaults --config replication.throttled.rate=1KiB");
+    cluster.ok("cluster defaults --config replication.throttled.rate=1KiB");
     cluster.restart(2);
     cluster.nodes[3].kill();
     cluster.produce("t --timeout 60s", "only n3 can acknowledge this\n");

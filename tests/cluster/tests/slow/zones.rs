@@ -12,10 +12,6 @@ const LINES: usize = 100_000;
 /// The exit code of a change that is refused as unsafe.
 const UNSAFE: i32 = 11;
 
-fn dlog(cluster: &Cluster, line: &str) -> Ran {
-    cluster.dlog(line.split(' ')).args(["--timeout", "60s"]).ok()
-}
-
 /// A node for each letter, which names its rack. The cluster has a topic, and coordinators.
 fn start(turn: &Turn, racks: &str) -> Cluster {
     let flags = Vec::from_iter(racks.chars().map(|rack| format!("--rack={rack}")));
@@ -30,7 +26,7 @@ fn start(turn: &Turn, racks: &str) -> Cluster {
 }
 
 fn placement(cluster: &Cluster) -> Value {
-    dlog(cluster, "placement -o json").json()
+    cluster.ok("placement -o json").json()
 }
 
 fn wait_spread(cluster: &Cluster) {
@@ -59,7 +55,7 @@ fn lose_each_rack(mut cluster: Cluster, racks: &str) {
         &["--timeout", "60s"],
     );
     let mut old = Writer::new(&cluster, "old");
-    assert_eq!(dlog(&cluster, "consume paid --group billing").text(), "first\n");
+    assert_eq!(cluster.ok("consume paid --group billing").text(), "first\n");
     for rack in ['a', 'b', 'c'] {
         let members = Vec::from_iter(racks.match_indices(rack).map(|(node, _)| node));
         load.wait_more(20);
@@ -72,9 +68,9 @@ fn lose_each_rack(mut cluster: Cluster, racks: &str) {
         done("an old and a new transactional producer");
         cluster.dlog(["produce", "paid", "--timeout", "60s"]).stdin("plain\n").ok();
         done("a new producer");
-        assert_eq!(dlog(&cluster, "consume paid --group billing").text(), "old\nnew\nplain\n");
+        assert_eq!(cluster.ok("consume paid --group billing").text(), "old\nnew\nplain\n");
         done("a group");
-        dlog(&cluster, &format!("topic create without-{rack} --partitions 3"));
+        cluster.ok(&format!("topic create without-{rack} --partitions 3"));
         done("a new topic");
         load.wait_more(20);
         let times =
@@ -108,7 +104,7 @@ fn nine_nodes_that_were_formed_zone_by_zone_survive_the_loss_of_each() {
 fn a_cluster_that_grows_from_one_zone_spreads_over_three() {
     let turn = Turn::take("zones-grown");
     let mut cluster = start(&turn, "aaa");
-    let told = dlog(&cluster, "placement").text().to_owned();
+    let told = cluster.ok("placement").text().to_owned();
     assert!(
         told.contains("the metadata group, 32 coordinators and 13 partitions (orders, paid)"),
         "{told}"

@@ -31,7 +31,7 @@ impl Rescue {
             let (shards, mut has) = (open(&[disk])?, BTreeMap::new());
             for log in &logs {
                 has.extend(
-                    Merged::of(sources(&shards, *log, false)?)
+                    Merged::merge(sources(&shards, *log, false)?)
                         .ok()
                         .map(|merged| (*log, batches(&merged))),
                 );
@@ -61,7 +61,7 @@ impl Rescue {
         let shards = open(&disks).map_err(|error| failed(&error))?;
         for (log, had) in &self.0[intact] {
             let sources = sources(&shards, *log, true).map_err(|error| failed(&error))?;
-            let merged = Merged::of(sources).map_err(|error| failed(&error))?;
+            let merged = Merged::merge(sources).map_err(|error| failed(&error))?;
             let saved = batches(&merged);
             // Compaction may have got further in another replica, or in entries that weren't
             // confirmed.

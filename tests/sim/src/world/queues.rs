@@ -11,7 +11,7 @@ use crate::node::{Inbound, node_of, number_of};
 use crate::report::Failure;
 use crate::schedule::{MICROSECOND, MILLISECOND};
 use bytes::Bytes;
-use dlog_client::machines::{Find, Found, Output, Placed, Refused, Send};
+use dlog_client::machines::{Find, FoundLeader, Output, Placed, Refused, Send};
 use dlog_consensus::{Acks, Proposal};
 use dlog_core::batch::decode_records;
 use dlog_core::error::{ErrorDetail, Outcome};
@@ -263,7 +263,7 @@ impl World {
         self.queue_turn(queue)
     }
 
-    fn queue_found(&mut self, queue: usize, node: usize, find: &Find) -> Found {
+    fn queue_found(&mut self, queue: usize, node: usize, find: &Find) -> FoundLeader {
         let one = &mut self.queues[queue];
         if one.link.is_none_or(|link| !link.open || link.node != node) {
             one.links += 1;
@@ -271,7 +271,7 @@ impl World {
                 Some(Link { number: one.links, node, open: true, arrives: self.schedule.now() });
             one.out.clear();
         }
-        Found { link: one.links, node: crate::node::id_of(node), id: find.id.map(|_| one.id) }
+        FoundLeader { link: one.links, node: crate::node::id_of(node), id: find.id.map(|_| one.id) }
     }
 
     /// Whom one of a log's replicas takes for the leader.

@@ -26,13 +26,16 @@ const PROTOCOL: &str = "dlog-protocol";
 const CLIENT: &str = "dlog-client";
 const MEMORY: &str = "dlog-memory";
 const METRICS: &str = "dlog-metrics";
+const RUNTIME: &str = "dlog-node-runtime";
 const NODE: &str = "dlog-node";
+const COORDINATOR: &str = "dlog-node-coordinator";
 const NET: &str = "dlog-net";
 const JOBS: &str = "dlog-jobs";
 const FORMAT: &str = "dlog-format";
 const REGISTRY: &str = "dlog-registry";
 const HTTP: &str = "dlog-http";
 const MIRROR: &str = "dlog-mirror";
+const BACKUP: &str = "dlog-backup";
 const TOOLS: &str = "dlog-tools";
 const KAFKA: &str = "dlog-kafka";
 const SERVER: &str = "dlog-server";
@@ -59,7 +62,7 @@ const PLACES: &[Place] = &[
     Place { name: MEMORY, uses: &[CORE], runtime: true },
     Place { name: METRICS, uses: &[CORE, REPLICATION, SHARD, PROTOCOL], runtime: true },
     Place {
-        name: NODE,
+        name: RUNTIME,
         uses: &[
             CORE,
             STORAGE,
@@ -76,7 +79,42 @@ const PLACES: &[Place] = &[
         ],
         runtime: true,
     },
-    Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, NODE], runtime: true },
+    Place {
+        name: NODE,
+        uses: &[
+            CORE,
+            STORAGE,
+            REPLICATION,
+            CONSENSUS,
+            SHARD,
+            GROUPS,
+            TIER,
+            RECOVERY,
+            STORE,
+            PROTOCOL,
+            MEMORY,
+            METRICS,
+            RUNTIME,
+        ],
+        runtime: true,
+    },
+    Place {
+        name: COORDINATOR,
+        uses: &[
+            CORE,
+            STORAGE,
+            REPLICATION,
+            CONSENSUS,
+            GROUPS,
+            PROTOCOL,
+            MEMORY,
+            METRICS,
+            RUNTIME,
+            NODE,
+        ],
+        runtime: true,
+    },
+    Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, RUNTIME], runtime: true },
     Place { name: JOBS, uses: &[CORE, PROTOCOL, CLIENT], runtime: false },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS], runtime: true },
     Place { name: REGISTRY, uses: &[CORE, SCHEMA, CLIENT, FORMAT], runtime: true },
@@ -86,9 +124,10 @@ const PLACES: &[Place] = &[
         runtime: true,
     },
     Place { name: MIRROR, uses: &[CORE, REPLICATION, PROTOCOL, CLIENT, FORMAT], runtime: true },
+    Place { name: BACKUP, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT], runtime: true },
     Place {
         name: TOOLS,
-        uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR],
+        uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS, FORMAT, REGISTRY, HTTP, MIRROR, BACKUP],
         runtime: true,
     },
     Place {
@@ -102,7 +141,9 @@ const PLACES: &[Place] = &[
             PROTOCOL,
             MEMORY,
             METRICS,
+            RUNTIME,
             NODE,
+            COORDINATOR,
             NET,
         ],
         runtime: true,
@@ -121,9 +162,12 @@ const PLACES: &[Place] = &[
             CLIENT,
             MEMORY,
             METRICS,
+            RUNTIME,
             NODE,
+            COORDINATOR,
             NET,
             FORMAT,
+            BACKUP,
             HTTP,
             TOOLS,
             KAFKA,
@@ -168,7 +212,7 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("clap", &[FORMAT, TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
     (
         "anyhow",
-        &[NODE, FORMAT, HTTP, MIRROR, TOOLS, SERVER, SQL, "dlog-cluster-tests"],
+        &[RUNTIME, NODE, FORMAT, HTTP, MIRROR, BACKUP, TOOLS, SERVER, SQL, "dlog-cluster-tests"],
         "a library names its errors (thiserror)",
     ),
 ];

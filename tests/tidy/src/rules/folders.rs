@@ -1,11 +1,12 @@
-//! The folders of a crate use each other in one direction, and no crate outgrows the others.
+//! The folders of a crate use each other in one direction, and no crate grows too large.
 
 use crate::Violation;
 use crate::rust::RustFile;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In these crates, a top-level module may use only those that `lib.rs` declares before it.
-const ORDERED: &[&str] = &["node/dlog-node", "dlog-server"];
+const ORDERED: &[&str] =
+    &["node/dlog-node-runtime", "node/dlog-node", "node/dlog-node-coordinator", "dlog-server"];
 
 /// Finds paths that lead to a later top-level module. Tests may use any.
 pub fn check_order(files: &[RustFile]) -> Vec<Violation> {
@@ -106,22 +107,23 @@ fn word(text: &str) -> &str {
     text.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// Finds crates with more than a quarter of the product's lines.
-pub fn check_shares(files: &[RustFile]) -> Vec<Violation> {
+/// The most lines of a crate, without its tests.
+const CRATE_LINES_MAX: usize = 22_000;
+
+/// Finds crates of the product that are too large.
+pub fn check_crate_sizes(files: &[RustFile]) -> Vec<Violation> {
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
-    for file in files {
+    for file in files.iter().filter(|file| !file.is_test) {
         let Some(name) = file.path.split('/').take(2).find(|folder| folder.starts_with("dlog-"))
         else {
             continue;
         };
-        *lines.entry(name).or_default() += file.text.lines().count();
+        let ends = file.text.match_indices('\n').filter(|(at, _)| !file.in_test(*at));
+        *lines.entry(name).or_default() += ends.count();
     }
-    let all: usize = lines.values().sum();
-    let too_large = lines.into_iter().filter(|(_, lines)| 4 * lines > all);
+    let too_large = lines.into_iter().filter(|(_, lines)| *lines > CRATE_LINES_MAX);
     too_large
-        .map(|(name, lines)| {
-            Violation::new(name, 0, format!("has {lines} of {all} lines: split it"))
-        })
+        .map(|(name, lines)| Violation::new(name, 0, format!("has {lines} lines: split it")))
         .collect()
 }
 
@@ -177,17 +179,12 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_with_more_than_a_quarter_is_found() {
-        let file =
-            |name: &str, lines| RustFile::scan(&format!("{name}/src/lib.rs"), &"\n".repeat(lines));
-        let equal = [
-            file("dlog-a", 2),
-            file("dlog-b", 2),
-            file("node/dlog-c", 2),
-            file("node/dlog-d", 2),
-            file("tests", 99),
-        ];
-        assert_eq!(check_shares(&equal), []);
-        assert_eq!(check_shares(&[&equal[..], &[file("dlog-a", 1)]].concat()).len(), 1);
+    fn a_large_crate_is_found_without_counting_its_tests() {
+        let file = |path: &str, lines| RustFile::scan(path, &"\n".repeat(lines));
+        let full =
+            [file("node/dlog-a/src/lib.rs", CRATE_LINES_MAX), file("node/dlog-a/tests/a.rs", 9)];
+        assert_eq!(check_crate_sizes(&full), []);
+        let one_more = [&full[..], &[file("node/dlog-a/src/b.rs", 1)]].concat();
+        assert_eq!(check_crate_sizes(&one_more).len(), 1);
     }
 }

@@ -111,8 +111,7 @@ impl<'de> Deserialize<'de> for Field {
 /// The valid forms of a [`Field`].
 const FIELD: &str = "text, null or {\"base64\":…}";
 
-/// The part of a record that has caused this error by being other JSON than a [`Field`]: `key` or
-/// `value`.
+/// The part of a refused record that is other JSON than a [`Field`]: `key` or `value`.
 pub fn wrong_field(error: &serde_json::Error, record: &[u8]) -> Option<&'static str> {
     #[derive(Deserialize)]
     struct Fields<'a> {
@@ -122,7 +121,7 @@ pub fn wrong_field(error: &serde_json::Error, record: &[u8]) -> Option<&'static 
         value: Option<&'a RawValue>,
     }
     let Fields { key, value } = serde_json::from_slice(record).ok()?;
-    if !error.to_string().contains(FIELD) {
+    if !error.is_data() {
         return None;
     }
     let is_wrong = |json: &RawValue| serde_json::from_str::<Field>(json.get()).is_err();

@@ -27,7 +27,7 @@ pub enum Encoded {
 
 impl Encoded {
     /// The format that begins so. None has a newline among the bytes that show it.
-    fn of(start: &[u8]) -> Option<Encoded> {
+    fn by_magic(start: &[u8]) -> Option<Encoded> {
         let mark = encoding_rs::Encoding::for_bom(start);
         let verdicts = [
             (Encoded::Utf16, mark.is_some_and(|(encoding, _)| encoding != encoding_rs::UTF_8)),
@@ -72,7 +72,7 @@ impl Encoded {
 /// # Errors
 /// If it begins like something else.
 pub fn without_mark(text: &[u8]) -> Result<&[u8], Encoded> {
-    Encoded::of(text).map_or(Ok(text.strip_prefix(MARK).unwrap_or(text)), Err)
+    Encoded::by_magic(text).map_or(Ok(text.strip_prefix(MARK).unwrap_or(text)), Err)
 }
 
 /// What ends the lines of a text.
@@ -87,7 +87,7 @@ enum LineEnd {
 impl LineEnd {
     /// Carriage returns end lines only if no newline stands between two lines. One at the very end
     /// may be from an editor. `None` if more text is needed to tell.
-    fn of(text: &[u8], has_ended: bool) -> Option<LineEnd> {
+    fn first_in(text: &[u8], has_ended: bool) -> Option<LineEnd> {
         let start = &text[..text.len().min(FIRST_LINE_BYTES_MAX)];
         // Such bytes show binary data, which splitting would destroy.
         if start.iter().any(|byte| *byte < b'\t') {
@@ -149,7 +149,8 @@ impl Decoder {
     pub fn whole(input: &[u8]) -> Result<Bytes, Encoded> {
         let text = without_mark(input)?;
         let mut out = BytesMut::with_capacity(input.len());
-        Decoder { line_end: LineEnd::of(text, true), ..Decoder::default() }.convert(text, &mut out);
+        Decoder { line_end: LineEnd::first_in(text, true), ..Decoder::default() }
+            .convert(text, &mut out);
         Ok(out.freeze())
     }
 
@@ -190,7 +191,7 @@ impl Decoder {
         let has_newline = text[..text.len().min(FIRST_LINE_BYTES_MAX)].contains(&b'\n');
         let by_newlines = self.keeps_returns || (self.is_prompt && has_newline);
         self.line_end =
-            if by_newlines { Some(LineEnd::Newline) } else { LineEnd::of(text, has_ended) };
+            if by_newlines { Some(LineEnd::Newline) } else { LineEnd::first_in(text, has_ended) };
         match self.line_end {
             Some(_) => self.convert(text, out),
             None => self.start = start,

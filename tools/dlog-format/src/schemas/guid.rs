@@ -21,7 +21,7 @@ const OF_RULE: [&str; 11] = [
     "disabled",
 ];
 
-pub fn of(schema: &Registered) -> u128 {
+pub fn compute(schema: &Registered) -> u128 {
     let mut hash = Md5::new_with_prefix(&schema.schema);
     for reference in schema.references() {
         hash.update(&reference.name);

@@ -163,7 +163,7 @@ impl Registered {
     }
 
     pub fn guid(&self) -> u128 {
-        *self.guid.get_or_init(|| super::guid::of(self))
+        *self.guid.get_or_init(|| super::guid::compute(self))
     }
 
     pub fn metadata(&self) -> Option<&Value> {

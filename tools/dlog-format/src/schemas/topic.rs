@@ -4,7 +4,7 @@ mod key;
 mod state;
 
 pub use key::Key;
-pub use state::{FLOOR, State};
+pub use state::{FLOOR, RegistryState};
 
 use super::{Cause, RegistryError};
 use dlog_client::{
@@ -38,14 +38,14 @@ pub struct SchemaTopic {
 
 /// A state that only advances. A reading that has to start over fills another one.
 #[derive(Clone, Default)]
-pub struct View(Arc<RwLock<State>>);
+pub struct View(Arc<RwLock<RegistryState>>);
 
 impl View {
-    pub fn state(&self) -> RwLockReadGuard<'_, State> {
+    pub fn state(&self) -> RwLockReadGuard<'_, RegistryState> {
         self.0.read().expect("no holder panics")
     }
 
-    fn state_mut(&self) -> RwLockWriteGuard<'_, State> {
+    fn state_mut(&self) -> RwLockWriteGuard<'_, RegistryState> {
         self.0.write().expect("no holder panics")
     }
 }
@@ -89,7 +89,7 @@ impl SchemaTopic {
             _ => match self.read(client).await {
                 Ok(view) => view,
                 Err(error) if error.code() == ErrorCode::UnknownTopic => {
-                    self.start_over(State::default())
+                    self.start_over(RegistryState::default())
                 }
                 Err(error) => {
                     let error = self.explain(client, error).await;
@@ -127,7 +127,7 @@ impl SchemaTopic {
         }
     }
 
-    fn start_over(&self, state: State) -> View {
+    fn start_over(&self, state: RegistryState) -> View {
         let view = View(Arc::new(RwLock::new(state)));
         *self.known.lock().expect("no holder panics") = view.clone();
         view
@@ -138,7 +138,7 @@ impl SchemaTopic {
         loop {
             let (topic, extents) = self.extents(client).await?;
             if !view.state().can_continue(topic, &extents) {
-                view = self.start_over(State::new(topic, &extents));
+                view = self.start_over(RegistryState::new(topic, &extents));
             }
             if self.read_to(client, &view, &extents).await? {
                 return Ok(view);

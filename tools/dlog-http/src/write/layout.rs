@@ -46,7 +46,7 @@ impl Layout {
     ///
     /// # Errors
     /// 400 for a wrong parameter, 415 for a type that wraps its content.
-    pub fn of(headers: &HeaderMap, query: &mut Query) -> Result<Layout, Problem> {
+    pub fn from_request(headers: &HeaderMap, query: &mut Query) -> Result<Layout, Problem> {
         let raw = query.switch("raw")?;
         let lines = query.switch("lines")?;
         let unit = query.read("timestamp_unit", Unit::named)?;
@@ -98,10 +98,12 @@ mod tests {
         ] {
             let mut headers = HeaderMap::new();
             headers.insert("content-type", kind.parse().expect("a header"));
-            let found = match Layout::of(&headers, &mut Query::parse(Some(query)).expect("text")) {
-                Ok(layout) => format!("{layout:?}"),
-                Err(problem) => problem.status.to_string(),
-            };
+            let found =
+                match Layout::from_request(&headers, &mut Query::parse(Some(query)).expect("text"))
+                {
+                    Ok(layout) => format!("{layout:?}"),
+                    Err(problem) => problem.status.to_string(),
+                };
             assert!(found.starts_with(expected), "{kind} with {query:?}: {found}");
         }
     }

@@ -153,15 +153,23 @@ async fn within<T>(timeout: Duration, step: impl Future<Output = io::Result<T>>)
     tokio::time::timeout(timeout, step).await.unwrap_or_else(|_| Err(silent()))
 }
 
+/// Whether TLS failed since the broker's certificate is of X.509 version 1.
+fn is_of_version_one(error: &io::Error) -> bool {
+    use rustls::{CertificateError, Error, OtherError};
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
+    let Some(Error::InvalidCertificate(CertificateError::Other(OtherError(why)))) = tls else {
+        return false;
+    };
+    why.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion)
+}
+
 fn explain_tls(error: io::Error) -> io::Error {
     match error.kind() {
-        io::ErrorKind::InvalidData if error.to_string().contains("UnsupportedCertVersion") => {
-            refused(
-                "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it \
+        io::ErrorKind::InvalidData if is_of_version_one(&error) => refused(
+            "TLS: its certificate is of X.509 version 1, which dlog can't check. Issue it \
                  again with an extension (`openssl x509 -req -extfile`), use another listener, or \
                  copy with MirrorMaker",
-            )
-        }
+        ),
         io::ErrorKind::InvalidData => {
             refused(format!("TLS: {error}; check the ssl.* keys of --source-config"))
         }
@@ -322,4 +330,18 @@ fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> io::Result
     let length = message.len() as u32 - 4;
     message[..4].copy_from_slice(&length.to_be_bytes());
     Ok(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_of_version_one_is_explained() {
+        let why = rustls::OtherError(std::sync::Arc::new(webpki::Error::UnsupportedCertVersion));
+        use rustls::{CertificateError, Error};
+        let tls = Error::InvalidCertificate(CertificateError::Other(why));
+        let told = explain_tls(io::Error::new(io::ErrorKind::InvalidData, tls)).to_string();
+        assert!(told.contains("X.509 version 1"), "{told}");
+    }
 }

@@ -2,7 +2,7 @@
 //! what somebody else has committed in dlog.
 
 use super::{Options, Plan, Purpose, Step};
-use crate::facts::{Committed, Facts, Group, GroupCopy, History, State, Topic};
+use crate::facts::{Committed, Facts, Group, GroupCopy, History, MirrorState, Topic};
 use crate::verdict::{Finding, GroupState, Severity, list};
 use dlog_client::v1::GroupPosition;
 use dlog_core::queue::settings::{DEAD_LETTER, RETRY_DELAY};
@@ -162,22 +162,22 @@ impl<'a> Pair<'a> {
         let partition = topic.partitions.get(number)?;
         let (state, _) = facts.relation(topic)?;
         let limit = match state {
-            State::Absent => None,
-            State::Mirroring => {
+            MirrorState::Absent => None,
+            MirrorState::Mirroring => {
                 if partition.task.history == History::Same {
                     partition.copy.as_ref().map(|it| it.end)
                 } else {
                     None
                 }
             }
-            State::Promoted
+            MirrorState::Promoted
                 if topic.mirrors().is_some() && number < topic.copied_partitions().len() =>
             {
                 topic.promoted_end(number)
             }
             _ => return None,
         };
-        let is_promoted = state == State::Promoted;
+        let is_promoted = state == MirrorState::Promoted;
         // Kafka takes offsets beyond a partition's end.
         let end = if is_promoted { limit } else { partition.source.map(|it| it.high_watermark) };
         let known = copy.positions.get(&(source.topic.clone(), source.partition));

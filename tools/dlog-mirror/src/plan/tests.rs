@@ -157,7 +157,7 @@ fn redpandas_default_is_taken_and_a_refused_setting_names_the_flag() {
     set_at_source(&mut facts.topics[0], "segment.ms", "-5", Origin::Topic);
     let verdict = plan(&facts, &Options::default()).verdict;
     assert!(
-        verdict.states == [crate::facts::State::Failed]
+        verdict.states == [crate::facts::MirrorState::Failed]
             && verdict.findings[0].next.contains("--config segment.ms="),
         "{verdict:?}"
     );

@@ -1,7 +1,7 @@
 //! Plans a topic's existence, partitions and settings, and gives its state.
 
 use super::{Options, Plan, Purpose, Step, records};
-use crate::facts::{Config, Facts, History, State, Topic};
+use crate::facts::{Config, Facts, History, MirrorState, Topic};
 use crate::settings::{self, Changes, RETENTION};
 use crate::verdict::{Finding, Severity, list};
 use dlog_core::copy::{NONE_OWN, OWN, PROMOTED, SOURCE};
@@ -13,18 +13,19 @@ struct Failure {
     next: String,
 }
 
-pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) -> State {
-    let (state, why) =
-        facts.relation(topic).unwrap_or((State::Conflict, "dlog's topic is no mirror".to_owned()));
+pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) -> MirrorState {
+    let (state, why) = facts
+        .relation(topic)
+        .unwrap_or((MirrorState::Conflict, "dlog's topic is no mirror".to_owned()));
     match state {
         _ if facts.cluster.is_none() => state,
-        State::Promoted => {
+        MirrorState::Promoted => {
             records::after_promotion(facts, topic, plan);
             state
         }
-        State::Absent | State::Mirroring => {
+        MirrorState::Absent | MirrorState::Mirroring => {
             let set_up = set_up(facts, topic, state, options, plan);
-            if state == State::Mirroring {
+            if state == MirrorState::Mirroring {
                 records::plan(facts, topic, options, matches!(set_up, Ok(true)), plan);
             }
             let Some(Failure { why, next }) = set_up.err().or_else(|| failure(topic)) else {
@@ -32,8 +33,14 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) ->
             };
             let next =
                 format!("{next}, or leave the topic out with {}", flag("--exclude", &topic.name));
-            plan.find(Finding::stopped(&topic.name, State::Failed, Severity::Unknown, why, next));
-            State::Failed
+            plan.find(Finding::stopped(
+                &topic.name,
+                MirrorState::Failed,
+                Severity::Unknown,
+                why,
+                next,
+            ));
+            MirrorState::Failed
         }
         _ => {
             let next = ways_out(facts, topic, state);
@@ -43,14 +50,14 @@ pub fn plan(facts: &Facts, topic: &Topic, options: &Options, plan: &mut Plan) ->
     }
 }
 
-fn ways_out(facts: &Facts, topic: &Topic, state: State) -> String {
+fn ways_out(facts: &Facts, topic: &Topic, state: MirrorState) -> String {
     let delete = command("dlog topic delete", &[&topic.name], "");
     let keep = format!(
         "keep dlog's records with `dlog mirror promote --force {}`",
         flag("--topic", &topic.name)
     );
     match state {
-        State::Conflict => {
+        MirrorState::Conflict => {
             let exclude = flag("--exclude", &topic.name);
             let mut next = format!(
                 "leave it out with {exclude}, or give up dlog's records for a new copy with \
@@ -69,7 +76,7 @@ fn ways_out(facts: &Facts, topic: &Topic, state: State) -> String {
             }
             next
         }
-        State::SourceDeleted => format!("{keep}, or give them up with `{delete}`"),
+        MirrorState::SourceDeleted => format!("{keep}, or give them up with `{delete}`"),
         _ => format!("{keep}, or give them up for a new copy with `{delete}`"),
     }
 }
@@ -110,7 +117,7 @@ fn failure(topic: &Topic) -> Option<Failure> {
 fn set_up(
     facts: &Facts,
     topic: &Topic,
-    state: State,
+    state: MirrorState,
     options: &Options,
     plan: &mut Plan,
 ) -> Result<bool, Failure> {
@@ -126,7 +133,7 @@ fn set_up(
     warn_of_settings(topic, &changes, plan);
     let name = topic.name.clone();
     let partitions = source.partitions as u32;
-    if state == State::Absent {
+    if state == MirrorState::Absent {
         let detail = format!("topic {name} is in the state absent: dlog doesn't have it yet");
         plan.find(
             Finding::new("absent", Severity::Lag, detail, "let `dlog mirror run` copy it")

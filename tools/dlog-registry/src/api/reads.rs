@@ -8,7 +8,7 @@ use crate::parser::{Outcome, Task};
 use crate::settings;
 use crate::subject::{self, DEFAULT_CONTEXT};
 use dlog_core::limits::MIB;
-use dlog_format::schemas::topic::{State, View};
+use dlog_format::schemas::topic::{RegistryState, View};
 use dlog_format::schemas::{Name, Registered};
 use dlog_schema::{Kind, SchemaId};
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ pub async fn version_json(
 }
 
 /// The versions with this id in the context that the call means.
-fn holders(call: &Call<'_>, state: &State, id: SchemaId) -> Vec<Arc<Registered>> {
+fn holders(call: &Call<'_>, state: &RegistryState, id: SchemaId) -> Vec<Arc<Registered>> {
     let subject = call.subject(call.parameter("subject").unwrap_or_default());
     let context = subject::split(&subject).0;
     let mut found = state.find(&Name::Id(id, Some(subject.clone())), true);
@@ -111,7 +111,7 @@ async fn view_for(call: &Call<'_>, id: SchemaId) -> Result<View> {
 
 /// Whether no new schema can change the answer for an id. Each context has its own ids, so one that
 /// is known only in another context, or under another subject, may just have been given again.
-fn is_settled(call: &Call<'_>, state: &State, id: SchemaId) -> bool {
+fn is_settled(call: &Call<'_>, state: &RegistryState, id: SchemaId) -> bool {
     let subject = call.subject(call.parameter("subject").unwrap_or_default());
     let (context, name) = subject::split(&subject);
     let is_meant = |it: &Arc<Registered>| {
@@ -193,7 +193,7 @@ impl Listed {
 }
 
 /// The versions of the subjects that `subjectPrefix` selects.
-fn selected<'a>(call: &Call<'_>, state: &'a State) -> Vec<&'a Arc<Registered>> {
+fn selected<'a>(call: &Call<'_>, state: &'a RegistryState) -> Vec<&'a Arc<Registered>> {
     let given = call.parameter("subjectPrefix").unwrap_or(ANY_CONTEXT);
     let prefix = call.subject(given.strip_prefix(ANY_CONTEXT).unwrap_or(given));
     let (context, prefix) = subject::split(&prefix);
@@ -264,7 +264,7 @@ pub async fn versions(call: &Call<'_>, subject: &str) -> Result<Value> {
 
 fn named(
     call: &Call<'_>,
-    state: &State,
+    state: &RegistryState,
     subject: &str,
     number: Option<u32>,
     with_deleted: bool,
@@ -299,7 +299,7 @@ pub async fn look_up(call: &Call<'_>, subject: &str) -> Result<Value> {
     let view = call.view().await?;
     let subject = settings::target(&view.state(), &call.subject(subject));
     subject::versions(&view.state(), &subject, with_deleted)?;
-    let find = |candidate: &Candidate, state: &State| {
+    let find = |candidate: &Candidate, state: &RegistryState| {
         Ok(match candidate.in_subject(state, with_deleted, call.switch("normalize")) {
             Step::Done(found) => Step::Done(found.cloned()),
             Step::Parse(work) => Step::Parse(work),
@@ -320,7 +320,7 @@ pub async fn compatibility(call: &Call<'_>, subject: &str, version: Option<&str>
     let version = version.map(request::version).transpose()?;
     let view = call.view().await?;
     let subject = settings::target(&view.state(), &call.subject(subject));
-    let check = |candidate: &Candidate, state: &State| {
+    let check = |candidate: &Candidate, state: &RegistryState| {
         let versions = match version {
             None => candidate.predecessors(state),
             Some(None) => Vec::from_iter(subject::version(state, &subject, None, false)),

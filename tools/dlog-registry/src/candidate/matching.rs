@@ -4,7 +4,7 @@ use super::{Candidate, Step, Work};
 use crate::settings::is_blank;
 use crate::subject::{self, DEFAULT_CONTEXT};
 use dlog_format::schemas::Registered;
-use dlog_format::schemas::topic::State;
+use dlog_format::schemas::topic::RegistryState;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ impl Candidate {
     /// may differ, as they may in Confluent's registry if it normalizes.
     pub fn in_subject<'a>(
         &self,
-        state: &'a State,
+        state: &'a RegistryState,
         with_deleted: bool,
         is_loose: bool,
     ) -> MatchStep<'a> {
@@ -49,7 +49,7 @@ impl Candidate {
     }
 
     /// A version of any subject whose id it can share.
-    pub(super) fn anywhere<'a>(&self, state: &'a State) -> MatchStep<'a> {
+    pub(super) fn anywhere<'a>(&self, state: &'a RegistryState) -> MatchStep<'a> {
         // A stored copy of a text that only Java parses must not spread to other subjects.
         let is_respelled = self.prepared.as_ref().is_some_and(|prepared| prepared.is_respelled);
         let is_plain = |old: &Registered| old.metadata().is_none() && old.rule_set().is_none();
@@ -110,6 +110,6 @@ impl Candidate {
 }
 
 /// The versions with this id, outside of contexts.
-pub fn holders(state: &State, id: u32) -> impl Iterator<Item = &Arc<Registered>> {
+pub fn holders(state: &RegistryState, id: u32) -> impl Iterator<Item = &Arc<Registered>> {
     state.with_id(id).iter().filter(|it| subject::context_of(it) == DEFAULT_CONTEXT)
 }

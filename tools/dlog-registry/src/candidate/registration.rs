@@ -10,7 +10,7 @@ use dlog_client::Client;
 use dlog_core::limits::MIB;
 use dlog_core::text;
 use dlog_format::schemas::Registered;
-use dlog_format::schemas::topic::{FLOOR, State};
+use dlog_format::schemas::topic::{FLOOR, RegistryState};
 use std::sync::Arc;
 
 /// Readers take 256 MiB, so deletions still have room.
@@ -62,7 +62,7 @@ impl SchemaRegistry {
         let mut change = self.begin(client);
         loop {
             let view = self.topic().catch_up(client).await?;
-            let judge = |candidate: &Candidate, state: &State| {
+            let judge = |candidate: &Candidate, state: &RegistryState| {
                 Ok(match candidate.judge(state, options)? {
                     Step::Done((edits, added)) if edits.is_empty() || options.is_dry_run => {
                         Step::Done((None, added))
@@ -94,7 +94,7 @@ impl SchemaRegistry {
 
 /// The feature that keeps an adopted subject from getting new versions. In Confluent's registry
 /// those would inherit its rules, which may encrypt fields.
-pub fn unsupported_in(state: &State, subject: &str) -> Option<&'static str> {
+pub fn unsupported_in(state: &RegistryState, subject: &str) -> Option<&'static str> {
     if subject::split(subject).0 != subject::DEFAULT_CONTEXT {
         return Some("contexts");
     }
@@ -113,7 +113,7 @@ fn unchanged(version: &Arc<Registered>) -> Judged {
 }
 
 impl Candidate {
-    fn judge(&self, state: &State, options: Options) -> Judged {
+    fn judge(&self, state: &RegistryState, options: Options) -> Judged {
         if self.subject == FLOOR {
             subject::check_writable(FLOOR)?;
         }
@@ -139,7 +139,7 @@ impl Candidate {
         Ok(Step::Parse(work))
     }
 
-    fn check_subject(&self, state: &State) -> Result<()> {
+    fn check_subject(&self, state: &RegistryState) -> Result<()> {
         settings::check_changeable(state, Some(&self.subject))?;
         feature_of(&self.sent).map_or(Ok(()), unsupported)?;
         if let Some(feature) = unsupported_in(state, &self.subject) {
@@ -159,7 +159,7 @@ impl Candidate {
         Ok(())
     }
 
-    fn add(&self, state: &State, is_importing: bool) -> Judged {
+    fn add(&self, state: &RegistryState, is_importing: bool) -> Judged {
         self.check_subject(state)?;
         let version = self.next_version(state)?;
         if is_importing {
@@ -186,7 +186,7 @@ impl Candidate {
         Ok(Step::Done((vec![Edit::Version(new)], added)))
     }
 
-    fn enforce(&self, state: &State, differences: &[String]) -> Result<()> {
+    fn enforce(&self, state: &RegistryState, differences: &[String]) -> Result<()> {
         if differences.is_empty() {
             return Ok(());
         }
@@ -200,7 +200,7 @@ impl Candidate {
         ))
     }
 
-    fn next_version(&self, state: &State) -> Result<u32> {
+    fn next_version(&self, state: &RegistryState) -> Result<u32> {
         id_after(
             state
                 .versions_of(&self.subject)
@@ -224,7 +224,7 @@ impl Candidate {
         new
     }
 
-    fn import(&self, state: &State, id: u32, options: Options) -> Judged {
+    fn import(&self, state: &RegistryState, id: u32, options: Options) -> Judged {
         let is_alike = |it: &Registered| it.id == Some(id) && it.is_deleted() == options.is_deleted;
         let with_id = || state.versions_of(&self.subject).rfind(|it| is_alike(it))?.version;
         let version =

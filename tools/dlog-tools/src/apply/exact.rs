@@ -3,10 +3,10 @@
 use super::inventory::{self, Inventory};
 use super::topics::{Config, takes_defaults};
 use super::{Declared, queues, topics, users};
-use crate::user::show;
 use anyhow::{Context, ensure};
 use dlog_client::{Admin, Client};
 use dlog_core::text::escape;
+use dlog_format::users::User;
 
 /// The defaults of the settings that a topic lists only if they are set.
 const UNLISTED_DEFAULTS: [&str; 3] = ["false", "none", "producer"];
@@ -113,7 +113,7 @@ fn of_queue(found: &inventory::Queue, declared: &queues::Queue) -> Vec<String> {
 }
 
 /// The grants that the file lacks are a difference already.
-fn of_user(found: &show::User, declared: &users::User) -> Vec<String> {
+fn of_user(found: &User, declared: &users::User) -> Vec<String> {
     let mut lacking = Vec::new();
     for (key, present, named) in
         [("produce", found.produce, declared.produce), ("consume", found.consume, declared.consume)]

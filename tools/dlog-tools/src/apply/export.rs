@@ -3,9 +3,9 @@
 use super::inventory::{Inventory, Queue, Topic};
 use super::topics::Config;
 use super::users::PATTERN_KEYS;
-use crate::user::show;
 use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, REMEMBERS, Values};
 use dlog_core::text::escape;
+use dlog_format::users::User;
 use std::collections::BTreeMap;
 use toml_writer::{ToTomlKey, ToTomlValue, TomlKeyBuilder, TomlStringBuilder};
 
@@ -103,7 +103,7 @@ impl Export {
         }
     }
 
-    fn user(&mut self, user: &show::User) {
+    fn user(&mut self, user: &User) {
         self.table("users", &user.name);
         let mut role = None;
         let mut lists: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -4,8 +4,6 @@
 use super::COMPARED_AT_ONCE;
 use super::queues;
 use super::topics::{Config, cluster_defaults, takes_defaults};
-use crate::backup::create::sees_all;
-use crate::user::show;
 use anyhow::Context;
 use dlog_client::queue::QueueDescription;
 use dlog_client::v1::TopicSummary;
@@ -13,6 +11,8 @@ use dlog_client::{Admin, Client, ErrorCode};
 use dlog_core::queue::settings::Setting;
 use dlog_core::queue::{KIND, settings};
 use dlog_core::{TopicName, copy, inherited};
+use dlog_format::users::User;
+use dlog_format::users::sees_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 /// The settings that a topic lists only if they are set, with dlog's defaults.
@@ -22,7 +22,7 @@ pub const UNLISTED_DEFAULTS: [(&str, &str); 2] =
 pub struct Inventory {
     pub topics: Vec<Topic>,
     pub queues: Vec<Queue>,
-    pub users: Vec<show::User>,
+    pub users: Vec<User>,
     /// The cluster's defaults.
     pub defaults: Config,
     /// What the login may not see.
@@ -76,7 +76,7 @@ impl Inventory {
         let queues = queues.buffered(COMPARED_AT_ONCE).try_collect().await?;
 
         let users = match client.security().describe().await {
-            Ok(access) => show::User::all(&access),
+            Ok(access) => User::all(&access),
             // An open cluster has asked for no login so far.
             Err(error)
                 if matches!(

@@ -3,14 +3,14 @@
 
 use super::queues::Queue;
 use super::topics::{Config, Topic};
-use crate::backup::create::sees_all;
-use crate::queue_losses::age_limit_ms;
 use anyhow::{anyhow, ensure};
 use dlog_client::v1::{ConfigureQueueRequest, QueueMode};
 use dlog_client::{Admin, Client, Error, ErrorCode};
 use dlog_core::queue::rules::{TopicFacts, check_definition};
 use dlog_core::queue::{Settings, settings};
 use dlog_core::{TopicName, copy};
+use dlog_format::queue_losses::age_limit_ms;
+use dlog_format::users::sees_all;
 use std::collections::BTreeSet;
 
 /// The declared topics that the file creates or alters.

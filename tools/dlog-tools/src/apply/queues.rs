@@ -3,7 +3,7 @@
 use super::difference::{Difference, setting};
 use super::file::Entry;
 use super::queue_check::{self, Changing};
-use crate::{confirm, queue, queue_losses};
+use crate::{confirm, queue};
 use anyhow::Context;
 use dlog_client::queue::QueueDescription;
 use dlog_client::v1::QueueMode;
@@ -12,6 +12,7 @@ use dlog_core::TopicName;
 use dlog_core::queue::settings::{DEAD_LETTER, DELAY_MAX, FROM, PAUSED, Setting, Values};
 use dlog_core::text::{self, escape};
 use dlog_format::out;
+use dlog_format::queue_losses;
 use dlog_format::queue_settings::{self, StoredSettings};
 use dlog_format::records::range::From;
 use std::collections::BTreeSet;

@@ -106,7 +106,7 @@ fn a_mistake_is_refused_with_its_line_and_without_a_password() {
 fn every_grant_is_exported_so_that_it_is_read_again() {
     use dlog_core::grant::{Grant, Operation, Resource};
     let name = "CN=a \"b\",O=\\c";
-    let mut user = crate::user::show::User::named(name);
+    let mut user = dlog_format::users::User::named(name);
     for operation in Operation::all() {
         for (resource, pattern) in [
             (Resource::Cluster, ""),

@@ -2,9 +2,9 @@
 
 use super::figures::{Figures, NodeSync};
 use super::load::{LATENCY_US_MAX, node_stats};
-use crate::progress::Rate;
 use dlog_client::Admin;
 use dlog_format::out;
+use dlog_format::progress::Rate;
 use hdrhistogram::Histogram;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,11 +2,12 @@
 
 use crate::access::{self, ChangeArgs, cell};
 use crate::confirm;
-use crate::user::show::{User, users_text};
+use crate::user::show::users_text;
 use dlog_client::v1::{ChangeAccessRequest, DescribeAccessResponse, Refusal};
 use dlog_format::cli::args::Confirm;
 use dlog_format::exit::{Exit, ExitError};
 use dlog_format::show::table;
+use dlog_format::users::User;
 use dlog_format::{out, units};
 
 #[derive(clap::Args, Debug)]

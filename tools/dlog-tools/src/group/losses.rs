@@ -1,9 +1,9 @@
 //! [`Losses`]: the jobs that a queue forgets when it is deleted.
 
 use super::Kind;
-use crate::queue_losses::Unfinished;
 use dlog_client::Client;
 use dlog_client::v1::JobState;
+use dlog_format::queue_losses::Unfinished;
 use dlog_jobs::Known;
 use std::fmt;
 

@@ -45,7 +45,7 @@ pub async fn remove(args: RemoveArgs) -> anyhow::Result<Exit> {
 pub struct Waiting(Option<Vec<WaitingMember>>);
 
 impl Waiting {
-    pub async fn of(admin: &Admin, group: &str) -> Waiting {
+    pub async fn find(admin: &Admin, group: &str) -> Waiting {
         let listed = admin.list_waiting_members(group).await;
         if let Err(error) = &listed {
             let group = escape(group);

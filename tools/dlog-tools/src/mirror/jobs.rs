@@ -2,14 +2,14 @@
 //! rest of a mirror speaks, tells only a queue's starts.
 
 use super::args::SourceArgs;
-use crate::backup::restore::mirrored::{Mirrored, copy_jobs, copy_letters};
-use crate::backup::{GroupFile, queues_of};
 use anyhow::Context;
+use dlog_backup::restore::mirrored::{Mirrored, copy_jobs, copy_letters};
+use dlog_backup::{GroupFile, queues_of};
 use dlog_client::{Client, ClientOptions};
 use dlog_core::TopicId;
 use dlog_core::text::escape;
 use dlog_format::out;
-use dlog_mirror::facts::{Facts, Group, State};
+use dlog_mirror::facts::{Facts, Group, MirrorState};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -66,7 +66,7 @@ impl<'a> JobCopier<'a> {
     pub async fn copy(&mut self, facts: &Facts, is_last: bool) -> anyhow::Result<Vec<String>> {
         let names =
             Vec::from_iter(facts.groups.all.iter().filter(|it| follows(it)).map(|it| &it.name));
-        let has_mirrors = facts.topics.iter().any(|topic| facts.is(topic, State::Mirroring));
+        let has_mirrors = facts.topics.iter().any(|topic| facts.is(topic, MirrorState::Mirroring));
         if !facts.has_dlog_as_source() || names.is_empty() || !has_mirrors {
             return Ok(Vec::new());
         }
@@ -111,7 +111,7 @@ impl<'a> JobCopier<'a> {
         };
         let mut topics = Vec::new();
         for topic in facts.topics.iter().filter(|it| is_used(&it.name)) {
-            let (Some(copy), true) = (&topic.copy, facts.is(topic, State::Mirroring)) else {
+            let (Some(copy), true) = (&topic.copy, facts.is(topic, MirrorState::Mirroring)) else {
                 continue;
             };
             let partitions = topic.copied_partitions().iter();

@@ -6,7 +6,7 @@ use dlog_format::exit::Exit;
 use dlog_format::out;
 use dlog_format::show::table;
 use dlog_mirror::check::Checked;
-use dlog_mirror::facts::{Difference, State, Topic};
+use dlog_mirror::facts::{Difference, MirrorState, Topic};
 use dlog_mirror::once::Report;
 use dlog_mirror::verdict::{Finding, Severity, Verdict};
 use serde_json::{Value, json};
@@ -89,9 +89,9 @@ pub fn print(output: Output, Report { facts, verdict }: &Report) -> anyhow::Resu
     out::print(&text)
 }
 
-fn lag_text(topic: &Topic, state: State) -> String {
+fn lag_text(topic: &Topic, state: MirrorState) -> String {
     let lag = |number: usize| {
-        if number < topic.copied_partitions().len() || state == State::Promoted {
+        if number < topic.copied_partitions().len() || state == MirrorState::Promoted {
             topic.lag(number, state)
         } else {
             topic.partitions[number].source.map(|it| it.high_watermark.saturating_sub(it.log_start))
@@ -102,7 +102,7 @@ fn lag_text(topic: &Topic, state: State) -> String {
     sum.map_or_else(|| "-".to_owned(), |lag| lag.to_string())
 }
 
-fn topic_json(topic: &Topic, state: State, verdict: &Verdict) -> Value {
+fn topic_json(topic: &Topic, state: MirrorState, verdict: &Verdict) -> Value {
     let partitions = topic.partitions.iter().enumerate().map(|(number, partition)| {
         let copy = partition.copy.as_ref();
         let source = partition.source;

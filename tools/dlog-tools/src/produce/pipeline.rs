@@ -6,12 +6,12 @@
 use super::limit::Limit;
 use super::reader::{BadInput, Plan, Records, Source};
 use crate::consume::sink::Sink;
-use crate::progress::Progress;
 use dlog_client::partitioner::partition_for_key_by_crc32;
 use dlog_client::{BatchResult, Deliveries, Error, Outcome, Producer, Record};
 use dlog_format::cli::runtime;
 use dlog_format::exit::Exit;
 use dlog_format::out;
+use dlog_format::progress::Progress;
 use dlog_format::records::ranges::Ranges;
 use dlog_format::records::report::Tally;
 use std::collections::VecDeque;

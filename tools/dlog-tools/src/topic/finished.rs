@@ -1,13 +1,13 @@
 //! Finds how far all queues and groups have finished a topic. Whatever is unknown is an error.
 
-use crate::backup::create::sees_all;
-use crate::queue_losses::{Queues, has_letters_in, waiting_letters};
 use anyhow::{Context, ensure};
 use dlog_client::queue::{QueueDescription, QueuePartition};
 use dlog_client::v1::JobState;
 use dlog_client::{Admin, Client, Error};
 use dlog_core::text::{command, escape, flag};
+use dlog_format::queue_losses::{Queues, has_letters_in, waiting_letters};
 use dlog_format::units;
+use dlog_format::users::sees_all;
 use std::collections::BTreeMap;
 
 /// By partition, the first offset that a reader needs. It needs all of the other partitions.

@@ -3,10 +3,10 @@
 
 use super::tables;
 use crate::confirm::warn;
-use crate::queue_losses::{self, Queues};
 use dlog_client::v1::TopicDescription;
 use dlog_client::{Client, ConsumerOptions, Error, Selection, Start};
 use dlog_format::deletion::DeletionJson;
+use dlog_format::queue_losses::{self, Queues};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::OnceCell;

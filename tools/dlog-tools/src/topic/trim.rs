@@ -2,7 +2,6 @@
 
 use super::finished::Readers;
 use crate::confirm;
-use crate::queue_losses::Queues;
 use anyhow::Context;
 use dlog_client::{Client, HeldBack, Offset};
 use dlog_core::TopicName;
@@ -12,6 +11,7 @@ use dlog_core::text;
 use dlog_format::cli::args::Confirm;
 use dlog_format::cli::{ClientArgs, runtime, similar};
 use dlog_format::exit::Exit;
+use dlog_format::queue_losses::Queues;
 use dlog_format::records::range::From;
 use dlog_format::{out, units};
 use dlog_protocol::v1::PartitionOffsets;

@@ -3,11 +3,11 @@
 
 use super::logs::{StoredLog, Unusable};
 use bytes::Bytes;
+use dlog_backup::{BatchWriter, Extent, Meter};
 use dlog_core::{BatchHeader, FrameKind, Offset};
 use dlog_node::api::read::drop_hidden;
 use dlog_storage::BatchRead;
 use dlog_tier::{Block, Object, Summary};
-use dlog_tools::backup::{BatchWriter, Extent, Meter};
 use std::ops::Range;
 use tokio::task::block_in_place;
 

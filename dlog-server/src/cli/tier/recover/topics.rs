@@ -1,10 +1,10 @@
 //! [`Survey`]: groups the logs of a store into topics, by what their objects say of themselves.
 
 use super::logs::{StoredLog, Unusable};
+use dlog_backup::{concurrent, selection};
 use dlog_core::limits::PARTITIONS_PER_TOPIC_MAX;
 use dlog_core::{Offset, TopicId, TopicName};
 use dlog_tier::Origin;
-use dlog_tools::backup::{concurrent, selection};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -6,7 +6,7 @@ use crate::transactions::TransactionError::{
     self, Ending, Fenced, InvalidState, Late, NotRegistered,
 };
 use crate::transactions::{
-    self, Answer as Said, PARTITIONS_MAX, Protocol, Request as Ask, State, Target,
+    self, Answer as Said, PARTITIONS_MAX, Protocol, Request as Ask, Target, TransactionState,
 };
 use dlog_core::ProducerId;
 use dlog_core::transaction::{Check, Marker, ProducerEpoch};
@@ -80,7 +80,7 @@ impl World {
             .map(|said| if let Said::Ended { next, .. } = said { next } else { panic!("{said:?}") })
     }
 
-    fn state(&mut self) -> State {
+    fn state(&mut self) -> TransactionState {
         let Ok(Said::Described(id)) = self.ask(Ask::Describe { id: "t".into() }) else {
             panic!("not described")
         };
@@ -114,10 +114,10 @@ fn the_next_transaction_is_registered_at_once_and_answered_after_the_markers() {
     );
     assert_eq!(world.ask(end(0, true, NEW)), Ok(Said::Ended { next: at(1), is_complete: false }));
     let next = world.send(Request::Transaction(check(1, 0, true)));
-    assert_eq!((world.state(), world.answers.len()), (State::Committing, 0));
+    assert_eq!((world.state(), world.answers.len()), (TransactionState::Committing, 0));
     let marker = Marker { producer: at(1), number: 1, commits: true };
     assert_eq!(world.mark(true), [(marker, target(0)), (marker, target(1))]);
-    assert_eq!((world.said(next), world.state()), (Ok(Said::Open(2)), State::Open));
+    assert_eq!((world.said(next), world.state()), (Ok(Said::Open(2)), TransactionState::Open));
     assert_eq!(world.ask(check(0, 0, true)), Err(Fenced), "a late batch");
 }
 
@@ -136,7 +136,7 @@ fn markers_are_repeated_also_by_a_new_coordinator_and_callers_wait_a_second() {
     world.messages.clear();
     world.fail_over();
     world.pass(1);
-    assert_eq!((world.mark(true), world.state()), (sent, State::Open));
+    assert_eq!((world.mark(true), world.state()), (sent, TransactionState::Open));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn an_end_can_be_repeated_in_either_protocol_but_not_reversed() {
         );
         assert_eq!(
             (world.ended(end(0, false, old(connected))), world.state()),
-            (Err(InvalidState), State::Committed)
+            (Err(InvalidState), TransactionState::Committed)
         );
     }
 }
@@ -196,7 +196,7 @@ fn the_wait_for_markers_does_not_count_against_the_next_transaction() {
     world.pass(TIMEOUT_MS - 1);
     assert_eq!(world.ask(check(1, 0, true)), Ok(Said::Open(2)));
     world.pass(1);
-    assert_eq!(world.state(), State::Aborting);
+    assert_eq!(world.state(), TransactionState::Aborting);
 }
 
 #[test]
@@ -206,9 +206,13 @@ fn after_a_timeout_the_producer_can_go_on_but_not_commit() {
     world.pass(TIMEOUT_MS - 1);
     world.fail_over();
     world.pass(9_999);
-    assert_eq!(world.state(), State::Open, "the producer gets time to find the new coordinator");
+    assert_eq!(
+        world.state(),
+        TransactionState::Open,
+        "the producer gets time to find the new coordinator"
+    );
     world.pass(2);
-    assert_eq!((world.mark(true).len(), world.state()), (1, State::Aborted));
+    assert_eq!((world.mark(true).len(), world.state()), (1, TransactionState::Aborted));
     assert_eq!(
         (world.ended(end(0, true, NEW)), world.ended(end(0, false, NEW))),
         (Err(Fenced), Ok(at(1)))
@@ -249,7 +253,10 @@ fn a_request_on_an_older_connection_is_late() {
     assert_eq!(world.ended(end(0, true, old(2))), Ok(at(0)));
     world.mark(true);
     assert_eq!(world.ask(register(0, 0, old(2))), Ok(Said::Open(2)));
-    assert_eq!((world.ended(end(0, true, old(1))), world.state()), (Err(Late), State::Open));
+    assert_eq!(
+        (world.ended(end(0, true, old(1))), world.state()),
+        (Err(Late), TransactionState::Open)
+    );
     world.pass(5);
     world.fail_over();
     assert_eq!(
@@ -322,7 +329,11 @@ fn a_timeout_goes_on_at_each_new_coordinator_but_not_by_a_wrong_clock() {
     world.fail_over();
     world.pass(20_000);
     world.now = Now { wall: wall(right.wall_ms() + 20_000, true), ..world.now };
-    for (ms, state) in [(15_000, State::Open), (14_000, State::Open), (12_000, State::Aborting)] {
+    for (ms, state) in [
+        (15_000, TransactionState::Open),
+        (14_000, TransactionState::Open),
+        (12_000, TransactionState::Aborting),
+    ] {
         world.fail_over();
         world.pass(ms);
         assert_eq!(world.state(), state, "after {ms} ms more");
@@ -366,7 +377,7 @@ fn a_commit_waits_for_the_release_and_no_abort_overtakes_it() {
     world.send(hold(1));
     let commit = world.send(Request::Transaction(end(0, true, NEW)));
     let abort = world.send(Request::Transaction(end(0, false, NEW)));
-    assert_eq!(world.state(), State::Open);
+    assert_eq!(world.state(), TransactionState::Open);
     assert_eq!(world.released(), (true, true));
     assert!(world.said(commit).is_ok());
     assert_eq!(world.said(abort), Err(InvalidState));

@@ -5,7 +5,7 @@ use super::Ledger;
 use crate::message::Message;
 use crate::queue::Step;
 use crate::queue::exchange::{Burial, Buried, Dying, Span};
-use crate::queue::stored::State;
+use crate::queue::stored::RunState;
 use dlog_core::MonotonicTime;
 use dlog_core::mutants::{self, Mutant};
 use std::ops::Range;
@@ -62,7 +62,7 @@ impl Ledger {
     fn dying(&self, runs_max: usize) -> Vec<Dying> {
         let runs = self.runs.dying.all().take(runs_max).map(|first| self.runs.get(first));
         let dying = runs.filter_map(|(offsets, jobs)| {
-            let State::Dying(reason) = &jobs.state else { return None };
+            let RunState::Dying(reason) = &jobs.state else { return None };
             Some(Dying {
                 span: Span::new(self.runs.partition, offsets),
                 deliveries: jobs.deliveries,
@@ -77,7 +77,7 @@ impl Ledger {
     }
 
     pub(in crate::queue) fn is_dying(&self, offsets: Range<u64>) -> bool {
-        self.runs.within(offsets).any(|(_, jobs)| matches!(jobs.state, State::Dying(_)))
+        self.runs.within(offsets).any(|(_, jobs)| matches!(jobs.state, RunState::Dying(_)))
     }
 
     /// Takes the result of a burial.

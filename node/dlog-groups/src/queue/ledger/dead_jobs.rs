@@ -6,7 +6,7 @@ use crate::message::{Fate, Message};
 use crate::queue::Step;
 use crate::queue::exchange::Span;
 use crate::queue::request::{DeadChange, JobState, Listed};
-use crate::queue::stored::{RangeValue, State};
+use crate::queue::stored::{RangeValue, RunState};
 use dlog_core::MonotonicTime;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -161,11 +161,11 @@ impl Ledger {
         let runs =
             self.runs.within(range_if(wanted != JobState::Dead)).filter(
                 move |(_, jobs)| match jobs.state {
-                    State::Locked(_) => wanted == JobState::Locked,
-                    State::Waiting(_) => {
+                    RunState::Locked(_) => wanted == JobState::Locked,
+                    RunState::Waiting(_) => {
                         wanted == if jobs.due > now { JobState::Delayed } else { JobState::Ready }
                     }
-                    State::Dying(_) => wanted == JobState::Dying,
+                    RunState::Dying(_) => wanted == JobState::Dying,
                 },
             );
         dead.chain(runs.map(move |(offsets, jobs)| {

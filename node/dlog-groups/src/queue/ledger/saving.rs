@@ -9,7 +9,7 @@ use crate::queue::Step;
 use crate::queue::exchange::Span;
 use crate::queue::request::{Saved, SavedState};
 use crate::queue::runs::Jobs;
-use crate::queue::stored::{Delay, State};
+use crate::queue::stored::{Delay, RunState};
 use dlog_core::MonotonicTime;
 use std::ops::Range;
 
@@ -39,9 +39,9 @@ impl Ledger {
         let jobs = run.filter(|(offsets, _)| offsets.start == first).map(|(_, jobs)| jobs);
         let state = match jobs.map(|jobs| &jobs.state) {
             // No worker of the restored queue has the lock.
-            Some(State::Locked(_)) => SavedState::Waiting(Delay::default()),
-            Some(State::Waiting(delay)) => SavedState::Waiting(*delay),
-            Some(State::Dying(reason)) => SavedState::Dying(reason.clone()),
+            Some(RunState::Locked(_)) => SavedState::Waiting(Delay::default()),
+            Some(RunState::Waiting(delay)) => SavedState::Waiting(*delay),
+            Some(RunState::Dying(reason)) => SavedState::Dying(reason.clone()),
             None if dead.is_some_and(|dead| dead.start == first) => SavedState::Dead,
             None => SavedState::Finished,
         };
@@ -57,7 +57,7 @@ impl Ledger {
     /// whether there were any.
     fn restore_final(&mut self, step: &mut Step<'_>, offsets: Range<u64>) -> bool {
         let runs = self.runs.within(offsets.clone());
-        let runs = runs.filter(|(_, it)| !matches!(it.state, State::Dying(_)));
+        let runs = runs.filter(|(_, it)| !matches!(it.state, RunState::Dying(_)));
         let parts = Vec::from_iter(runs.map(|(part, _)| part));
         let dead = Vec::from_iter(self.dead.within(offsets));
         for part in &parts {
@@ -115,11 +115,11 @@ impl Ledger {
         let jobs = match state {
             SavedState::Waiting(delay) => {
                 let due = step.now.monotonic.plus(delay.rest(step.now.agreed()));
-                Some(Jobs { deliveries, state: State::Waiting(delay), due })
+                Some(Jobs { deliveries, state: RunState::Waiting(delay), due })
             }
             SavedState::Dying(reason) => Some(Jobs {
                 deliveries,
-                state: State::Dying(reason),
+                state: RunState::Dying(reason),
                 due: MonotonicTime::default(),
             }),
             SavedState::Dead => {

@@ -2,10 +2,10 @@
 
 use super::{batch, refuse_setting, request_id, unexpected};
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
 use crate::state::context::NodeContext;
 use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::auth::{Caller, Operation};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{AlterTopicRequest, AlterTopicResponse};
 use dlog_replication::catalogue::TopicInfo;

@@ -2,12 +2,12 @@
 
 use super::tier::first_store;
 use super::{execute, rejection};
-use crate::auth::Caller;
 use crate::cluster::registration::command;
 use crate::state::confirmed::ConfirmedCatalogue;
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::auth::Caller;
 use dlog_replication::{Catalogue, CommandBody, CommandId, CommandOutcome};
 use std::sync::Arc;
 use tokio::task::JoinSet;

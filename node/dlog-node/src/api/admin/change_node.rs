@@ -4,12 +4,12 @@
 use super::node_risks::{check_dead, check_destinations, check_links, check_stop};
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::api::lookup;
-use crate::auth::Caller;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{ReplicaId, text};
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::v1::{
     ChangeNodeRequest, ChangeNodeResponse, NodeChange, NodeChangeStep, NodeReportRequest,
 };

@@ -4,13 +4,13 @@
 use super::room::Rooms;
 use super::{batch, invalid_argument, refuse_setting, request_id};
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::{ClusterView, DAMAGE};
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::REPLICAS_PER_PARTITION_MAX;
 use dlog_core::{ReplicaId, text};
+use dlog_node_runtime::auth::{Caller, Operation};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
     ChangeReplicasRequest, ChangeReplicasResponse, NodeReportRequest, ReplicaChange,

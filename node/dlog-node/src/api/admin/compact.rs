@@ -2,12 +2,12 @@
 
 use super::COMMAND_TIMEOUT;
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
-use crate::base::errors::invalid_argument;
 use crate::cluster::{audit, report};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{PartitionIndex, text};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{CompactPartitionRequest, CompactPartitionResponse};
 use dlog_replication::catalogue::TopicInfo;

@@ -4,8 +4,6 @@ use super::batch::{self, Prepared};
 use super::delete::view_of;
 use super::room::Rooms;
 use super::{refuse_setting, request_id, unexpected};
-use crate::auth::{Caller, Operation, Permission};
-use crate::base::clock::wall_clock;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
@@ -13,6 +11,8 @@ use dlog_core::ReplicaId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
 use dlog_core::inherited;
 use dlog_core::{TopicId, TopicName};
+use dlog_node_runtime::auth::{Caller, Operation, Permission};
+use dlog_node_runtime::base::clock::wall_clock;
 use dlog_protocol::v1::{CreateTopicRequest, CreateTopicResponse, Placement};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};
 use dlog_replication::command::{CreateTopic, NodeSet};
@@ -128,7 +128,7 @@ fn prepare(
         if_not_exists: request.if_not_exists,
         requested_at_ms: wall_clock().0,
         assignment,
-        id_seed: crate::base::random::random().u64(1..),
+        id_seed: dlog_node_runtime::base::random::random().u64(1..),
         ..CreateTopic::default()
     };
     Ok((id, CommandBody::CreateTopic(create)))

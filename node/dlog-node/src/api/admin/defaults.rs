@@ -1,10 +1,10 @@
 //! Reads and changes the cluster's defaults for new topics, for every protocol.
 
 use super::{batch, refuse_setting, request_id};
-use crate::auth::{Caller, Permission};
-use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
 use dlog_core::{ErrorDetail, ErrorReason};
+use dlog_node_runtime::auth::{Caller, Permission};
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_protocol::v1;
 use dlog_replication::command::SetTopicDefaults;
 use dlog_replication::leader_racks::LeaderRacks;

@@ -3,12 +3,12 @@
 use super::batch::{self, Prepared};
 use super::{request_id, unexpected};
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::TopicId;
 use dlog_core::error::{ErrorCode, ErrorDetail};
+use dlog_node_runtime::auth::{Caller, Operation};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{DeleteTopicRequest, DeleteTopicResponse};
 use dlog_replication::command::DeleteTopic;

@@ -2,14 +2,14 @@
 
 use super::refuse_setting;
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
-use crate::base::clock::wall_clock;
-use crate::shard::read::{PartitionReader, TimeQuery};
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::retention::limits_of;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{Offset, PartitionIndex, TimestampMs};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::base::clock::wall_clock;
+use dlog_node_runtime::shard::read::{PartitionReader, TimeQuery};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::retention::limits_of;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{Deletion, DescribeDeletionRequest};
 use dlog_replication::TopicSettings;

@@ -1,13 +1,13 @@
 //! Describes topics and partitions, from the catalogue and the reports of the leaders.
 
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
 use crate::cluster::health_issues::fullness::Fullness;
 use crate::cluster::{report, snapshots};
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::ReplicaId;
 use dlog_core::error::ErrorDetail;
+use dlog_node_runtime::auth::{Caller, Operation};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
     DescribeTopicResponse, ListPartitionsRequest, ListPartitionsResponse, ListTopicsRequest,

@@ -2,10 +2,10 @@
 //! can't run in the cluster after that.
 
 use super::{execute, rejection, unexpected};
-use crate::auth::Caller;
 use crate::cluster::upgrade::{finished_level, levels};
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::v1::{FinishUpgradeRequest, FinishUpgradeResponse};
 use dlog_replication::level::LEVEL_OF_CERTIFICATE_USERS;
 use dlog_replication::{CommandBody, CommandOutcome, RaiseLevel};

@@ -1,11 +1,11 @@
 //! The session timeout of a group of the new protocol: its own, or else the node's.
 
 use super::{dry_run, execute, rejection};
-use crate::auth::Caller;
-use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_groups::request::SESSION_MAX;
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_replication::command::SetGroupSession;
 use dlog_replication::{CommandBody, CommandOutcome};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn shortest(context: &NodeContext) -> Duration {
 }
 
 /// How long a member of this group may be silent.
-pub fn of(context: &NodeContext, group: &str) -> Duration {
+pub fn timeout(context: &NodeContext, group: &str) -> Duration {
     // This node's heartbeats may be rarer than those of the node that accepted the value.
     let own = context.catalogue().group_session(group).map(|own| own.max(shortest(context)));
     own.unwrap_or(context.config().kafka_members.session_timeout)
@@ -28,8 +28,7 @@ pub fn of(context: &NodeContext, group: &str) -> Duration {
 /// permission.
 ///
 /// # Errors
-/// `invalid_argument` for a timeout out of range, `unsupported` below level 6, and those of
-/// group 0.
+/// `invalid_argument` for a timeout out of range, and those of group 0.
 pub async fn set(
     context: &Arc<NodeContext>,
     caller: &Caller,

@@ -1,11 +1,11 @@
 //! Asks a log's leader why other replicas don't lead, and tells it whom an operator has chosen.
 
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, PartitionIndex};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::shard::shard_of;
 use dlog_protocol::v1::{DescribeLeaderRequest, JudgeRequest, JudgeResponse, LeaderDescription};
 use dlog_protocol::{TopicRef, message};
 use dlog_replication::leadership::preferred;

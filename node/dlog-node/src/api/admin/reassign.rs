@@ -4,12 +4,12 @@
 
 use super::relocate::check_alive;
 use super::{execute, rejection};
-use crate::auth::Caller;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::auth::Caller;
 use dlog_replication::catalogue::PartitionInfo;
 use dlog_replication::command::PreferLeader;
 use dlog_replication::{Catalogue, CommandBody, CommandOutcome, SetReplicas};

@@ -3,12 +3,12 @@
 
 use super::{dry_run, execute, invalid_argument, rejection, request_id, unexpected};
 use crate::api::lookup;
-use crate::auth::Caller;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{NodeId, PartitionIndex};
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{MovePartitionRequest, MovePartitionResponse};
 use dlog_replication::catalogue::{PartitionInfo, TopicInfo};

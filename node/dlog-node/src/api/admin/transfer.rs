@@ -7,12 +7,12 @@
 
 use super::{dry_run, execute, invalid_argument, leaders, rejection, request_id, unexpected};
 use crate::api::lookup;
-use crate::auth::Caller;
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{PartitionIndex, ReplicaId};
+use dlog_node_runtime::auth::Caller;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{NodeReportRequest, TransferLeadershipRequest, TransferLeadershipResponse};
 use dlog_replication::catalogue::PartitionInfo;
@@ -149,10 +149,9 @@ fn check_in_sync(
         return Err(ErrorDetail::rejected(ErrorCode::UnsafeRefused, Stage::Service, text));
     }
     let troubles = view.node(target.node()).map_or(&[][..], |report| report.troubles.as_slice());
-    if let Some(issue) = troubles
-        .iter()
-        .find(|issue| crate::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str()))
-    {
+    if let Some(issue) = troubles.iter().find(|issue| {
+        dlog_node_runtime::shard::disk_health::ISSUE_CODES.contains(&issue.code.as_str())
+    }) {
         let node = catalogue.node_name(target.node());
         let text =
             format!("node {node} can't lead {partition_name}: {}; {}", issue.detail, issue.next);

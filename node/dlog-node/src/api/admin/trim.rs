@@ -2,18 +2,18 @@
 //! retention.
 
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
-use crate::base::errors::shutting_down;
 use crate::cluster::audit;
-use crate::shard::inbox::{ReplyResult, ShardMessage};
-use crate::shard::read::PartitionReader;
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::replicas::current::ROUND_TIMEOUT;
-use crate::shard::replicas::deletions::Unconfirmed;
 use crate::state::context::NodeContext;
 use dlog_consensus::Reply;
 use dlog_core::error::{ErrorCode, ErrorDetail, Outcome, Stage};
 use dlog_core::{LogId, Offset, PartitionIndex};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::base::errors::shutting_down;
+use dlog_node_runtime::shard::inbox::{ReplyResult, ShardMessage};
+use dlog_node_runtime::shard::read::PartitionReader;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::replicas::current::ROUND_TIMEOUT;
+use dlog_node_runtime::shard::replicas::deletions::Unconfirmed;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{TrimPartitionRequest, TrimPartitionResponse};
 use dlog_replication::Catalogue;

@@ -6,7 +6,6 @@
 //! small batch waits only for other small ones, whatever the large ones declare.
 
 use super::NotAdmitted;
-use crate::base::errors::shutting_down;
 use bytes::Bytes;
 use dlog_core::batch::{
     BATCH_HEADER_BYTES, BatchError, BatchHeader, check_compressed, check_records, compress,
@@ -14,6 +13,7 @@ use dlog_core::batch::{
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{DECOMPRESSED_BYTES_MAX, DECOMPRESSION_FREE_BYTES, KIB, MIB};
 use dlog_core::{Codec, CodecError, SizeClass, TimestampMs};
+use dlog_node_runtime::base::errors::shutting_down;
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::Semaphore;

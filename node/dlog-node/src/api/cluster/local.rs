@@ -1,14 +1,14 @@
 //! What this node has by itself: its catalogue, its replicas and the committed offsets in them.
 //! Nothing here asks another node or needs a leader, so the survivor of a cluster can be backed up.
 
-use crate::auth::Caller;
-use crate::base::errors::{invalid_argument, shutting_down};
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
-use crate::state::groups::log_of;
+use crate::state::coordinator_states::log_of;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::limits::{COORDINATORS, MIB};
 use dlog_groups::committed_offsets;
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::{invalid_argument, shutting_down};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::v1::{
     self, LocalPartition, LocalPosition, LocalReplica, LocalTopic, OpenTransaction,
 };
@@ -182,7 +182,7 @@ pub async fn positions(
     let Some(handle) = handle else {
         return Ok(v1::LocalPositionsResponse { positions: Vec::new(), only_on });
     };
-    let state = context.groups.states.of(handle.replica);
+    let state = context.coordinator_states.of(handle.replica);
     let caller = caller.clone();
     let read = move || {
         let seen = committed_offsets::of_all_groups(&*state).into_iter().filter_map(

@@ -5,12 +5,12 @@
 use super::in_sync::{self, Replication};
 use super::status::node_message;
 use crate::api::{admin, lookup};
-use crate::auth::{Caller, Operation, Permission};
 use crate::cluster::report;
 use crate::state::context::NodeContext;
 use crate::state::view::ClusterView;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, ReplicaId, Term};
+use dlog_node_runtime::auth::{Caller, Operation, Permission};
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{
     MetadataRequest, MetadataResponse, Node, NodeReportRequest, PartitionMetadata, TopicMetadata,

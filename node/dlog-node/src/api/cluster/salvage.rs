@@ -1,13 +1,13 @@
 //! Reads records from a replica's files, for the backup of a survivor.
 
 use crate::api::lookup;
-use crate::auth::{Caller, Direction, Operation};
-use crate::base::errors::shutting_down;
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{Offset, PartitionIndex, ShardId};
+use dlog_node_runtime::auth::{Caller, Direction, Operation};
+use dlog_node_runtime::base::errors::shutting_down;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::shard_of;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{SalvageRequest, SalvageResponse};
 use dlog_recovery::salvage::Salvage;

@@ -1,10 +1,10 @@
 //! Converts health, status and nodes to messages.
 
-use crate::peer::presence::Presence;
 use crate::state::context::NodeContext;
 use crate::state::snapshot::ClusterSnapshot;
 use crate::state::view::ClusterView;
 use dlog_core::{LogId, NodeId};
+use dlog_node_runtime::peer::presence::Presence;
 use dlog_protocol::v1;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::NodeInfo;

@@ -2,13 +2,13 @@
 
 use crate::api::admin;
 use crate::api::cluster::metadata::Metadata;
-use crate::auth::{Caller, Operation, Permission};
-use crate::base::clock::wall_clock;
-use crate::base::errors::invalid_argument;
 use crate::state::context::NodeContext;
 use dlog_core::TopicId;
 use dlog_core::error::ErrorDetail;
 use dlog_core::limits::COMMAND_BYTES_MAX;
+use dlog_node_runtime::auth::{Caller, Operation, Permission};
+use dlog_node_runtime::base::clock::wall_clock;
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_protocol::v1;
 use dlog_replication::catalogue::CopyInfo;
 use dlog_replication::command::{CopyLoss, CopyNote, NoteCopies};

@@ -3,15 +3,15 @@
 use super::{entry_of, find, look, registry_audit, rejected};
 use crate::api::admission::Origin;
 use crate::api::append::{Acked, Submission, check, hand_over};
-use crate::auth::Caller;
-use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::table::{Condition, ConditionalWrite, Seen, changes};
 use dlog_core::{BatchHeader, Codec, Offset};
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::invalid_argument;
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 

@@ -2,19 +2,19 @@
 //! shard.
 
 use super::Formed;
-use crate::auth::Transport;
-use crate::base::polling::when_woken;
-use crate::peer::hello::{Admitted, HelloRefusal};
-use crate::peer::{arrivals, copies, removed, state};
-use crate::shard::heartbeats::{Heartbeat, Unpacker};
-use crate::shard::inbox::{FromPeers, Inbox};
-use crate::shard::{convert, shard_of};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::PeerMessage;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
 use dlog_core::{LogId, NodeId};
 use dlog_memory::{Pool, Reservation};
+use dlog_node_runtime::auth::Transport;
+use dlog_node_runtime::base::polling::when_woken;
+use dlog_node_runtime::peer::hello::{Admitted, HelloRefusal};
+use dlog_node_runtime::peer::{arrivals, copies, removed, state};
+use dlog_node_runtime::shard::heartbeats::{Heartbeat, Unpacker};
+use dlog_node_runtime::shard::inbox::{FromPeers, Inbox};
+use dlog_node_runtime::shard::{convert, shard_of};
 use dlog_protocol::peer_stream::{
     self, BEAT_INTERVAL, Halves, MessageReader, READ_AHEAD_BYTES, ReadHalf,
 };

@@ -2,14 +2,14 @@
 
 use super::{Reports, convert, gather};
 use crate::api::admin::{dry_run, execute, rejection, request_id, unexpected};
-use crate::auth::Caller;
-use crate::base::errors::invalid_argument;
 use crate::cluster::audit;
 use crate::cluster::report::REPORT_TIMEOUT;
 use crate::state::context::NodeContext;
 use crate::state::group_zero::check_level;
 use dlog_core::NodeId;
 use dlog_core::error::{ErrorCode, ErrorDetail, Stage};
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::errors::invalid_argument;
 use dlog_protocol::v1::{ChangeAccessRequest, ChangeAccessResponse};
 use dlog_replication::access::{ChangeAccess, Password};
 use dlog_replication::{CommandBody, CommandOutcome, RejectionCode};

@@ -1,8 +1,8 @@
 //! Converts between the messages of `security.proto` and the catalogue's types.
 
-use crate::base::clock::wall_clock;
 use dlog_core::AgreedTime;
 use dlog_core::LogIndex;
+use dlog_node_runtime::base::clock::wall_clock;
 use dlog_protocol::{scram, v1};
 use dlog_replication::access::{
     ChangeAccess, EndToken, Grant, Password, PasswordName, Quota, Secret, SetQuota, TokenInfo,

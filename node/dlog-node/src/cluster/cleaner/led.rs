@@ -1,18 +1,18 @@
 //! [`Led`]: the cleaner of one log that is led here. It gives the cleaner what the node knows, and
 //! proposes its entries.
 
-use crate::base::random::random;
 use crate::cluster::report;
-use crate::shard::inbox::{ReplyResult, ShardMessage};
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::replicas::compaction::Cleaning;
-use crate::shard::replicas::deletions::{self, Confirmed, Unconfirmed};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_consensus::{PeerStatus, Reply, Role};
 use dlog_core::compaction::entry::is_chunk;
 use dlog_core::limits::MIB;
 use dlog_core::{LogId, MonotonicTime, NodeId, Term, TimestampMs};
+use dlog_node_runtime::base::random::random;
+use dlog_node_runtime::shard::inbox::{ReplyResult, ShardMessage};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::replicas::compaction::Cleaning;
+use dlog_node_runtime::shard::replicas::deletions::{self, Confirmed, Unconfirmed};
 use dlog_protocol::v1::NodeReportRequest;
 use dlog_replication::Catalogue;
 use dlog_storage::OsDisk;

@@ -1,10 +1,10 @@
 //! What in a node's own settings keeps clients out.
 
-use crate::base::certificates::Certificates;
-use crate::base::config::{NodeConfig, WithoutTls};
-use crate::base::listen_on::{ListenOn, host_of, is_local};
 use crate::state::context::NodeContext;
 use dlog_core::text;
+use dlog_node_runtime::base::certificates::Certificates;
+use dlog_node_runtime::base::config::{NodeConfig, WithoutTls};
+use dlog_node_runtime::base::listen_on::{ListenOn, host_of, is_local};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::Catalogue;
 use dlog_replication::catalogue::NodeInfo;

@@ -1,9 +1,9 @@
 //! Problems of replicas that don't have what they should, and the ways back.
 
-use crate::base::names::name_of_log;
-use crate::shard::replicas::{Difference, ReplicaHandle};
 use crate::state::context::NodeContext;
 use dlog_consensus::Status;
+use dlog_node_runtime::base::names::name_of_log;
+use dlog_node_runtime::shard::replicas::{Difference, ReplicaHandle};
 use dlog_protocol::v1::NodeTrouble;
 use std::sync::Arc;
 

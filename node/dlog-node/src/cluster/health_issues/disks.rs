@@ -45,7 +45,8 @@ fn disk(context: &NodeContext) -> Option<NodeTrouble> {
 pub fn space(context: &NodeContext) -> Option<Space> {
     let reserve_bytes = context.shards.first()?.disk_health.state().space.reserve_bytes;
     let (free_bytes, _) = process::disk(&context.config.data_dir)?;
-    let inodes = crate::base::limits::inodes(&context.config.data_dir).filter(Inodes::are_scarce);
+    let inodes = dlog_node_runtime::base::limits::inodes(&context.config.data_dir)
+        .filter(Inodes::are_scarce);
     Some(Space { free_bytes, reserve_bytes, inodes, ..Space::default() })
 }
 

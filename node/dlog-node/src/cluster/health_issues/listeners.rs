@@ -1,8 +1,8 @@
 //! The listeners that let Kafka's clients in without TLS, or without a login.
 
-use crate::base::config::{ClientListener, WithoutTls};
 use crate::state::context::NodeContext;
 use crate::state::open_listeners::{ANONYMOUS_LISTENER, PLAIN_WITHOUT_TLS, subject};
+use dlog_node_runtime::base::config::{ClientListener, WithoutTls};
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::access::{ANONYMOUS, Access};
 

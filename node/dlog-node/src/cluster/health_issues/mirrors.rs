@@ -1,9 +1,9 @@
 //! How old each mirrored topic is, and what it has lost. The notes are in the catalogue, so they
 //! are known while the mirror or its source is down.
 
-use crate::base::clock::wall_clock;
 use crate::state::context::NodeContext;
 use dlog_core::{TopicName, units};
+use dlog_node_runtime::base::clock::wall_clock;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::cmp::Reverse;

@@ -1,9 +1,9 @@
 //! Reports partitions whose writes wait, and the links that may be the cause.
 
-use crate::shard::replicator::TICK;
 use crate::state::context::NodeContext;
 use dlog_consensus::{PeerStatus, Status};
 use dlog_core::{NodeId, units};
+use dlog_node_runtime::shard::replicator::TICK;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! This node's problems with the object store.
 
 use crate::state::context::NodeContext;
-use crate::tier::remote::Remote;
 use dlog_core::LogId;
+use dlog_node_runtime::tier::remote::Remote;
 use dlog_protocol::v1::NodeTrouble;
 use dlog_replication::health::REASONS_PER_CODE_MAX;
 use std::time::Duration;

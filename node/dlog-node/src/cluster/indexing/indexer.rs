@@ -1,13 +1,13 @@
 //! [`Indexer`]: copies one replica's committed records into the index.
 
-use crate::shard::read::{PartitionReader, Read, drop_hidden};
-use crate::shard::replicas::ReplicaHandle;
-use crate::shard::shard_of;
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_core::limits::{KIB, MIB};
 use dlog_core::table::{Coverage, LogMarks, changes};
 use dlog_core::{Offset, ReplicaId};
+use dlog_node_runtime::shard::read::{PartitionReader, Read, drop_hidden};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
+use dlog_node_runtime::shard::shard_of;
 use dlog_protocol::v1::KeyEntry;
 use dlog_storage::state_store::key_index::{IndexChanges, KeyIndex};
 use dlog_storage::{BatchRead, StorageError};

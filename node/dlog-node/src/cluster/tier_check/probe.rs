@@ -2,8 +2,8 @@
 
 use super::in_time;
 use crate::state::context::NodeContext;
-use crate::tier::remote::Remote;
 use bytes::Bytes;
+use dlog_node_runtime::tier::remote::Remote;
 use dlog_protocol::v1::{ProbeStep, ProbeTierRequest, ProbeTierResponse};
 use dlog_tier::StoreError;
 

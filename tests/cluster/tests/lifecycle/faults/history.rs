@@ -19,9 +19,9 @@ pub enum Mark {
 }
 
 #[derive(Clone)]
-pub struct History(Arc<Mutex<State>>);
+pub struct History(Arc<Mutex<Timeline>>);
 
-struct State {
+struct Timeline {
     began: Instant,
     events: VecDeque<String>,
     /// When each activity of a client last got on.
@@ -37,7 +37,7 @@ struct State {
 impl History {
     pub fn new() -> History {
         let (events, progress, longest, floors, violations, is_stopped) = Default::default();
-        let state = State {
+        let state = Timeline {
             began: Instant::now(),
             events,
             progress,
@@ -50,7 +50,7 @@ impl History {
         History(Arc::new(Mutex::new(state)))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, Timeline> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

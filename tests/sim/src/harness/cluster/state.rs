@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// The state machine keeps every command by its index, so that one that is lost or applied twice
 /// shows.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct State {
+pub struct Applied {
     pub applied: LogIndex,
     pub entries: BTreeMap<LogIndex, Bytes>,
     pub origin: Option<Bytes>,
@@ -18,8 +18,8 @@ pub struct State {
 /// The state, and what of it a power loss leaves.
 #[derive(Clone, Debug, Default)]
 pub struct StateStore {
-    pub now: State,
-    pub synced: State,
+    pub now: Applied,
+    pub synced: Applied,
 }
 
 impl StateStore {
@@ -54,7 +54,7 @@ impl StateStore {
                 .expect("own state")
                 .into_iter()
                 .map(|(key, value)| (number(key), value));
-            self.now = State { applied: index, entries: entries.collect(), origin: Some(origin) };
+            self.now = Applied { applied: index, entries: entries.collect(), origin: Some(origin) };
         }
         self.sync();
     }

@@ -1,4 +1,4 @@
-//! [`State`]: what the records of a registry's topic add up to.
+//! [`RegistryState`]: what the records of a registry's topic add up to.
 
 use super::{Extents, Key};
 use crate::schemas::{Name, References, Registered};
@@ -17,7 +17,7 @@ const ENTRY_BYTES: usize = 512;
 const TREE_FACTOR: usize = 32;
 
 #[derive(Default)]
-pub struct State {
+pub struct RegistryState {
     /// `None` if there is no such topic.
     topic: Option<TopicId>,
     /// From each log start to the next offset.
@@ -41,13 +41,13 @@ pub struct State {
 }
 
 /// How the reading advances.
-impl State {
-    pub(super) fn new(topic: TopicId, extents: &Extents) -> State {
+impl RegistryState {
+    pub(super) fn new(topic: TopicId, extents: &Extents) -> RegistryState {
         let read = extents
             .iter()
             .map(|(partition, extent)| (*partition, extent.start..extent.start))
             .collect();
-        State { topic: Some(topic), read, ..State::default() }
+        RegistryState { topic: Some(topic), read, ..RegistryState::default() }
     }
 
     pub(super) fn can_continue(&self, topic: TopicId, extents: &Extents) -> bool {
@@ -207,7 +207,7 @@ impl State {
 }
 
 /// What it knows. Lists have the softly deleted versions too.
-impl State {
+impl RegistryState {
     pub fn topic(&self) -> Option<TopicId> {
         self.topic
     }
@@ -339,8 +339,8 @@ mod tests {
         ConsumedRecord { partition: 0, offset: Offset(offset), record }
     }
 
-    fn state(records: &[(Value, Value)]) -> State {
-        let mut state = State::default();
+    fn state(records: &[(Value, Value)]) -> RegistryState {
+        let mut state = RegistryState::default();
         (0..).zip(records).for_each(|(offset, pair)| state.apply(&record(offset, pair)));
         state
     }
@@ -350,7 +350,7 @@ mod tests {
         (key, json!({"id": id, "schema": text, "references": null}))
     }
 
-    fn text(state: &State, name: &str) -> Option<String> {
+    fn text(state: &RegistryState, name: &str) -> Option<String> {
         state.find(&name.parse().expect("a name"), false).first().map(|found| found.schema.clone())
     }
 
@@ -420,7 +420,8 @@ mod tests {
     #[test]
     fn only_the_first_reading_may_pass_a_gap() {
         let extents = |end| Extents::from([(0, Offset(0)..Offset(end))]);
-        let (mut state, some) = (State::new(TopicId(1), &extents(5)), version("s", 1, 1, "a"));
+        let (mut state, some) =
+            (RegistryState::new(TopicId(1), &extents(5)), version("s", 1, 1, "a"));
         assert!(state.advance(&record(2, &some)) && state.finish(&extents(5)));
         assert!(state.advance(&record(5, &some)) && state.finish(&extents(6)));
         assert!(!state.advance(&record(7, &some)) && !state.finish(&extents(7)));

@@ -2,8 +2,8 @@
 
 use super::promoting;
 use crate::facts::{
-    Committed, Config, CopyTopic, Facts, Group, GroupCopy, History, Partition, SourceTopic, State,
-    Task, Topic,
+    Committed, Config, CopyTopic, Facts, Group, GroupCopy, History, MirrorState, Partition,
+    SourceTopic, Task, Topic,
 };
 use crate::kafka::{Bounds, Origin, Setting};
 use crate::plan::{Options, Step, plan};
@@ -256,7 +256,7 @@ impl Model {
 
     fn round(&mut self, faults: Faults, most: u64) {
         let facts = self.facts(faults);
-        if facts.is(&facts.topics[0], State::Mirroring) {
+        if facts.is(&facts.topics[0], MirrorState::Mirroring) {
             self.copy_records(&facts.topics[0], most);
         }
         let facts = self.facts(faults);

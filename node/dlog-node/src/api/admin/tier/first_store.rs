@@ -6,12 +6,12 @@
 
 use crate::api::admin::batch::{Prepared, try_out};
 use crate::api::admin::execute;
-use crate::auth::Caller;
-use crate::base::random::random_seed;
 use crate::cluster::tier_check::{self, in_time, remote};
 use crate::state::context::NodeContext;
 use bytes::Bytes;
 use dlog_core::error::{ErrorCode, ErrorDetail, ErrorReason, Stage};
+use dlog_node_runtime::auth::Caller;
+use dlog_node_runtime::base::random::random_seed;
 use dlog_replication::command::{AlterTopic, CreateTopic, SetTierStore};
 use dlog_replication::settings::REMOTE_STORAGE;
 use dlog_replication::{Catalogue, CommandBody};

@@ -2,12 +2,12 @@
 
 use crate::api::admin::delete::view_of;
 use crate::api::lookup;
-use crate::auth::{Caller, Operation};
 use crate::cluster::tier_check::{PEER_TIMEOUT, STORE_TIMEOUT};
-use crate::shard::replicas::ReplicaHandle;
 use crate::state::context::NodeContext;
 use dlog_core::error::ErrorDetail;
 use dlog_core::{LogId, NodeId, ReplicaId};
+use dlog_node_runtime::auth::{Caller, Operation};
+use dlog_node_runtime::shard::replicas::ReplicaHandle;
 use dlog_protocol::TopicRef;
 use dlog_protocol::v1::{DescribeTierResponse, PartitionTier, TopicSelector};
 use dlog_replication::Catalogue;
