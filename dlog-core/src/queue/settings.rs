@@ -119,7 +119,7 @@ pub fn value<'a>(own: &'a BTreeMap<String, String>, name: &str) -> &'a str {
 }
 
 fn check(name: &str, text: &str) -> Result<(), String> {
-    let Some(Setting { values, .. }) = Setting::named(name).filter(|_| text.len() <= 256) else {
+    let (Some(Setting { values, .. }), ..=256) = (Setting::named(name), text.len()) else {
         return Err(format!("a queue has no setting {name:.80}, or none with so long a value"));
     };
     if values.allow(text.trim()) {

@@ -217,17 +217,11 @@ impl Starting {
         };
         let mut tasks = vec![
             introduced,
-            tokio::spawn(removed_files::keep_looking(Arc::clone(&context), disk.clone())),
-            tokio::spawn(timers::keep(Arc::clone(&context), disk.clone())),
             tokio::spawn(reconciler.run(catalogue)),
             tokio::spawn(confirmations::propose(Arc::clone(&context), confirmed)),
-            tokio::spawn(Arc::clone(&hello).save_reports_periodically()),
             tokio::spawn(register(Arc::clone(&context), registered_sender)),
-            tokio::spawn(migration::run(Arc::clone(&context), Arc::clone(&readiness))),
-            tokio::spawn(upgrade::keep_level(Arc::clone(&context), Arc::clone(&hello))),
         ];
-        tasks.extend(background_tasks(&context));
-        tasks.extend(Arc::clone(&context.coordinators).start(&context));
+        tasks.extend(background_tasks(&context, &disk, &hello, &readiness));
         readiness.set_running(Running {
             context: Arc::clone(&context),
             outboxes: Arc::clone(&outboxes),
@@ -364,9 +358,19 @@ async fn start_engine(
     Ok(engine)
 }
 
-/// Starts the background tasks for leaders, voters, replicas, the clock and the log.
-fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
-    [
+/// Starts the background tasks for leaders, voters, replicas, coordinators, the clock and the log.
+fn background_tasks(
+    context: &Arc<NodeContext>,
+    disk: &OsDisk,
+    hello: &Arc<HelloCheck>,
+    readiness: &Arc<Readiness>,
+) -> Vec<JoinHandle<()>> {
+    let mut tasks = vec![
+        tokio::spawn(removed_files::keep_looking(Arc::clone(context), disk.clone())),
+        tokio::spawn(timers::keep(Arc::clone(context), disk.clone())),
+        tokio::spawn(Arc::clone(hello).save_reports_periodically()),
+        tokio::spawn(migration::run(Arc::clone(context), Arc::clone(readiness))),
+        tokio::spawn(upgrade::keep_level(Arc::clone(context), Arc::clone(hello))),
         tokio::spawn(auth_rules::follow_catalogue(Arc::clone(context))),
         tokio::spawn(Arc::clone(&context.auth).follow_provider()),
         tokio::spawn(auth_rules::follow_folder(Arc::clone(context))),
@@ -389,7 +393,9 @@ fn background_tasks(context: &Arc<NodeContext>) -> [JoinHandle<()>; 22] {
         tokio::spawn(indexing::run(Arc::clone(context))),
         tokio::spawn(tiering::run(Arc::clone(context))),
         spawn_after_migration(context, crate::api::admin::propose_barriers),
-    ]
+    ];
+    tasks.extend(Arc::clone(&context.coordinators).start(context));
+    tasks
 }
 
 /// Starts a task that changes the catalogue. The tasks of partitions' leaders need not wait, since

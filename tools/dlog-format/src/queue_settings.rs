@@ -86,8 +86,9 @@ impl StoredSettings {
 pub fn parse(setting: &Setting, text: &str) -> Result<String, String> {
     match setting.values {
         Values::Millis(..) => units::duration(text).map(|time| time.as_millis().to_string()),
+        // The range is checked later, for every number that somebody may type.
         Values::Count(..) | Values::Interval => text
-            .parse::<u32>()
+            .parse::<i128>()
             .map(|count| count.to_string())
             .map_err(|_| format!("{text:?} is not a whole number")),
         Values::Switch => units::switch(text).map(|is_on| is_on.to_string()),

@@ -61,7 +61,7 @@ pub static TABLE: [Setting; 18] = [
         .safe("1000")
         .only_in_dlog(),
     new(DEAD_LETTER, Values::Topic, "")
-        .key("dead_letter", "The topic that gets copies of dead jobs; empty for none"),
+        .key("dead_letter", "The topic that gets copies of dead jobs. An empty name is none"),
     new(REMEMBERS, Values::Switch, "true")
         .key(
             "remember_dead",
@@ -83,7 +83,7 @@ pub static TABLE: [Setting; 18] = [
         .key(
             "delay_max",
             "The longest delay that a producer may set with the header dlog.deliver.at; a job \
-             that asks for more is dead, and 0 ignores the header",
+             that asks for more is dead. With 0 the header is ignored. An ordered queue has 0",
         )
         .only_in_dlog(),
     new(PAUSED, Values::Switch, "false")

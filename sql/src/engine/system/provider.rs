@@ -39,7 +39,7 @@ pub struct System {
 
 impl System {
     pub fn table(self: &Arc<System>, name: &TableReference) -> Result<Arc<dyn TableProvider>> {
-        let layout = Layout::from_request(name.schema().unwrap_or_default(), name.table());
+        let layout = Layout::of(name.schema().unwrap_or_default(), name.table());
         let layout =
             layout.ok_or_else(|| Kind::Unsupported.error(format!("dlog has no {name}")))?;
         let system = Arc::clone(self);

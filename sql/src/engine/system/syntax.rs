@@ -34,7 +34,7 @@ pub fn rewrite(statement: &mut ast::Statement) -> Needs {
     let mut needs = Needs::default();
     let _ = visit_relations_mut(statement, |name| {
         // As in PostgreSQL, these come before all schemas of the path.
-        if name.0.len() == 1 && tables::Layout::from_request(PG_CATALOG, &last_word(name)).is_some() {
+        if name.0.len() == 1 && tables::Layout::of(PG_CATALOG, &last_word(name)).is_some() {
             name.0.insert(0, ObjectNamePart::Identifier(Ident::new(PG_CATALOG)));
         }
         needs.relations |= is_system(name);

@@ -114,7 +114,7 @@ const PLACES: &[Place] = &[
         ],
         runtime: true,
     },
-    Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, RUNTIME], runtime: true },
+    Place { name: NET, uses: &[CORE, PROTOCOL, METRICS, RUNTIME, NODE], runtime: true },
     Place { name: JOBS, uses: &[CORE, PROTOCOL, CLIENT], runtime: false },
     Place { name: FORMAT, uses: &[CORE, SCHEMA, PROTOCOL, CLIENT, JOBS], runtime: true },
     Place { name: REGISTRY, uses: &[CORE, SCHEMA, CLIENT, FORMAT], runtime: true },
@@ -209,7 +209,7 @@ const KEPT_APART: &[(&str, &[&str], &str)] = &[
     ("object_store", &[STORE], "the clouds stand behind dlog-store's ObjectStore"),
     ("datafusion", &[SQL], "only `make sql` compiles the engine of SQL"),
     ("bincode", &[STORAGE, RECOVERY], "bincode writes only files that a node can rebuild"),
-    ("clap", &[FORMAT, TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
+    ("clap", &[FORMAT, BACKUP, TOOLS, SERVER, SQL, "dlog-bench"], "a node has no command line"),
     (
         "anyhow",
         &[RUNTIME, NODE, FORMAT, HTTP, MIRROR, BACKUP, TOOLS, SERVER, SQL, "dlog-cluster-tests"],

@@ -3,10 +3,11 @@
 use super::{ISOLATIONS, StoredSettings, keyed, parse, show};
 use dlog_client::queue::QueueDescription;
 use dlog_core::queue::settings::{Setting, Values};
-use serde::de::Error;
+use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use utoipa::openapi::schema::{AdditionalProperties, SchemaType};
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
@@ -55,16 +56,19 @@ fn to_json(setting: &Setting, stored: &str) -> Value {
     }
 }
 
-/// The text that is stored; `None` if the setting stays as it is.
-fn from_json(setting: &Setting, json: Value) -> Result<Option<String>, serde_json::Error> {
+/// Reads a field's value as the text that is stored; `None` if the setting stays as it is.
+fn next_text<'de, A: MapAccess<'de>>(
+    setting: &Setting,
+    object: &mut A,
+) -> Result<Option<String>, A::Error> {
     Ok(match setting.values {
         Values::Millis(..) | Values::Count(..) | Values::Interval => {
-            Option::<u64>::deserialize(json)?.map(|number| number.to_string())
+            object.next_value::<Option<u64>>()?.map(|number| number.to_string())
         }
-        Values::Switch => Option::<bool>::deserialize(json)?.map(|is_on| is_on.to_string()),
-        Values::Topic => Some(Option::<String>::deserialize(json)?.unwrap_or_default()),
+        Values::Switch => object.next_value::<Option<bool>>()?.map(|is_on| is_on.to_string()),
+        Values::Topic => Some(object.next_value::<Option<String>>()?.unwrap_or_default()),
         Values::Isolation | Values::Begin => {
-            let text = Option::<String>::deserialize(json)?;
+            let text = object.next_value::<Option<String>>()?;
             text.map(|text| parse(setting, &text)).transpose().map_err(Error::custom)?
         }
     })
@@ -72,21 +76,33 @@ fn from_json(setting: &Setting, json: Value) -> Result<Option<String>, serde_jso
 
 impl<'de> Deserialize<'de> for NewSettingsJson {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<NewSettingsJson, D::Error> {
-        let mut settings = StoredSettings::default();
-        for (name, value) in Map::deserialize(json)? {
+        json.deserialize_map(NewSettingsJson::default())
+    }
+}
+
+impl<'de> Visitor<'de> for NewSettingsJson {
+    type Value = NewSettingsJson;
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an object with settings")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut object: A) -> Result<Self, A::Error> {
+        let mut seen = BTreeSet::new();
+        while let Some(name) = object.next_key::<String>()? {
             let Some((_, setting)) = fields().find(|(field, _)| *field == name) else {
                 let known = Vec::from_iter(fields().map(|(field, _)| format!("`{field}`")));
-                let known = known.join(", ");
-                return Err(Error::custom(format!(
-                    "unknown field `{name}`, expected one of {known}"
-                )));
+                let text = format!("unknown field `{name}`, expected one of {}", known.join(", "));
+                return Err(Error::custom(text));
             };
-            let text = from_json(setting, value);
-            if let Some(text) = text.map_err(|why| Error::custom(format!("{name}: {why}")))? {
-                settings.set(setting.name, text);
+            if !seen.insert(setting.name) {
+                return Err(Error::custom(format!("duplicate field `{name}`")));
+            }
+            if let Some(text) = next_text(setting, &mut object)? {
+                self.0.set(setting.name, text);
             }
         }
-        Ok(NewSettingsJson(settings))
+        Ok(self)
     }
 }
 
@@ -100,7 +116,9 @@ fn property(setting: &Setting) -> ObjectBuilder {
             .maximum(Some(*range.end())),
         Values::Interval => property.schema_type(Type::Integer),
         Values::Switch => property.schema_type(Type::Boolean),
-        Values::Topic => property.schema_type(SchemaType::from_iter([Type::String, Type::Null])),
+        Values::Topic => property
+            .schema_type(SchemaType::from_iter([Type::String, Type::Null]))
+            .description(Some(format!("{}, and so is null", setting.help))),
         Values::Isolation | Values::Begin => property.schema_type(Type::String),
     }
 }
@@ -149,3 +167,34 @@ impl PartialSchema for NewSettingsJson {
 }
 
 impl ToSchema for NewSettingsJson {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use dlog_core::queue::settings::{DEAD_LETTER, LOCK};
+
+    fn read(json: &str) -> Result<StoredSettings, String> {
+        serde_json::from_str(json).map(|NewSettingsJson(it)| it).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn null_removes_the_dead_letter_topic_and_changes_nothing_else() {
+        let settings =
+            read(r#"{"dead_letter":null,"lock_ms":2000,"ordered":null}"#).expect("valid");
+        let wanted = [(DEAD_LETTER, ""), (LOCK, "2000")].map(|(name, it)| (name.into(), it.into()));
+        assert_eq!(settings.0, wanted.into());
+    }
+
+    #[test]
+    fn what_is_wrong_is_named() {
+        for (json, says) in [
+            (r#"{"lock_ms":1,"lock_ms":4000}"#, "duplicate field `lock_ms`"),
+            (r#"{"lock_ms":2.5}"#, "expected u64"),
+            (r#"{"lock":1}"#, "expected one of `lock_ms`"),
+            (r#"{"isolation":"none"}"#, "committed or uncommitted"),
+        ] {
+            let error = read(json).expect_err(json);
+            assert!(error.contains(says), "{error}");
+        }
+    }
+}

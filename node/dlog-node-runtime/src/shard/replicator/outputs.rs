@@ -240,7 +240,7 @@ impl ReplicaPort for OfReplica<'_> {
         );
         self.port.count_role(self.replica, now);
         self.port.publish(self.replica, now);
-        let Some(log) = self.log().filter(|_| now.role == Role::Leader) else { return };
+        let (Some(log), Role::Leader) = (self.log(), now.role) else { return };
         if let Some(handle) = self.port.replicas.get(log) {
             handle.note_term(now.term);
         }
