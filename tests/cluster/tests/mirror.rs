@@ -269,11 +269,10 @@ fn two_mirrors_copy_each_record_once_while_they_and_nodes_are_killed() {
     });
     assert_same(&source, &target, &["t"]);
     assert_eq!(target.describe("t")["config"]["retention.ms"], "3600000");
-    assert!(
-        mirrors.iter().all(|mirror| !mirror.stderr().contains("error")),
-        "{}",
-        mirrors[1].stderr()
-    );
+    // A warning may quote the system's error for a node that was killed.
+    for said in mirrors.iter().map(|mirror| mirror.stderr()) {
+        assert!(!said.replace("(os error", "").contains("error"), "{said}");
+    }
     drop(mirrors);
     [source, target].into_iter().for_each(Cluster::finish);
 }
