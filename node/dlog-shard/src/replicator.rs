@@ -53,7 +53,7 @@ pub enum ReplicatorOutput<C> {
         /// Its log, which has a state machine.
         log: LogId,
     },
-    /// Any other output of a replica, for [`dispatch`](crate::dispatch).
+    /// Any other output of a replica, for [`dispatch`](crate::dispatch()).
     FromReplica(ReplicaId, Output),
 }
 
