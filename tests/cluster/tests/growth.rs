@@ -7,7 +7,7 @@ mod long;
 mod shares;
 
 use dlog_cluster_tests::kafka::{Kafka, text};
-use dlog_cluster_tests::{Cluster, wait};
+use dlog_cluster_tests::{Cluster, Ran, wait};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -18,6 +18,16 @@ use std::ops::Range;
 const MIB: u64 = 1 << 20;
 /// The commits that are sent before their answers are read.
 const COMMITS_AT_ONCE: usize = 50;
+
+#[track_caller]
+fn dlog(cluster: &Cluster, line: &str) -> Ran {
+    cluster.dlog(line.split(' ')).args(["--timeout", "80s"]).run()
+}
+
+#[track_caller]
+fn ok(cluster: &Cluster, line: &str) -> Ran {
+    dlog(cluster, line).expect_code(0)
+}
 
 /// The sum of a figure over the nodes' processes.
 fn of_nodes(cluster: &mut Cluster, figure: impl Fn(u32) -> u64) -> u64 {

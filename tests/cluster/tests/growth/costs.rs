@@ -1,6 +1,6 @@
 //! An operation costs its own job: these tests count bytes of reads and of memory.
 
-use super::{MIB, commit_groups, fill, of_nodes};
+use super::{MIB, commit_groups, fill, of_nodes, ok};
 use crate::wire;
 use dlog_client::queue::Verdict;
 use dlog_client::{Client, ClientOptions};
@@ -21,12 +21,12 @@ fn the_lag_of_groups_that_have_not_moved_reads_no_batch() {
     // Now no batch is in memory.
     assert_eq!(cluster.nodes[0].terminate(), 0);
     cluster.restart(0);
-    let first = cluster.ok("group list -o json").json();
+    let first = ok(&cluster, "group list -o json").json();
     assert_eq!((&first[0]["group"], &first[0]["lag"]), (&"g0".into(), &3994.into()));
     // The scrub reads each segment once.
     wait::until_ok("a list reads no batch", wait::LONG, || {
         let before = of_nodes(&mut cluster, usage::bytes_read);
-        assert_eq!(cluster.ok("group list -o json").json()[149]["lag"], first[149]["lag"]);
+        assert_eq!(ok(&cluster, "group list -o json").json()[149]["lag"], first[149]["lag"]);
         let read = of_nodes(&mut cluster, usage::bytes_read) - before;
         if read < 200_000 { Ok(()) } else { Err(format!("{read} bytes")) }
     });
@@ -67,7 +67,7 @@ pub fn with_jobs(turn: &Turn, count: u64) -> Cluster {
     cluster.create_topic("t", 1, &[]);
     let lines = String::from_iter((0..count).map(|number| format!("key-{number}:{number}\n")));
     cluster.dlog(["produce", "t", "--key-separator", ":"]).stdin(lines).ok();
-    cluster.ok("queue create q --topic t --lock 1h");
+    ok(&cluster, "queue create q --topic t --lock 1h");
     cluster
 }
 

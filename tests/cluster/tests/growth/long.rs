@@ -1,6 +1,6 @@
 //! The same at full size. `make growth` runs these, and they print their figures.
 
-use super::{MIB, commit_groups, costs, fill, of_nodes, shares};
+use super::{MIB, commit_groups, costs, fill, of_nodes, ok, shares};
 use dlog_cluster_tests::kafka::Kafka;
 use dlog_cluster_tests::usage::{self, Memory};
 use dlog_cluster_tests::{Cluster, Producing, Turn, verb, wait};
@@ -27,10 +27,10 @@ fn idle_nodes_with_2000_lagging_groups() {
         let rate = (of_nodes(&mut cluster, usage::bytes_read) - before) / 3 / IDLE.as_secs();
         if rate < 1_000_000 { Ok(rate) } else { Err(format!("{rate} B/s")) }
     });
-    let listed = cluster.ok("group list");
+    let listed = ok(&cluster, "group list");
     assert_eq!(listed.text().lines().count(), 2001);
     eprintln!("beside 2,000 groups, a node reads {rate} B/s; their list takes {:?}", listed.took);
-    cluster.ok(&format!("cluster backup {}", turn.dir().join("backup").display()));
+    ok(&cluster, &format!("cluster backup {}", turn.dir().join("backup").display()));
     cluster.finish();
 }
 
@@ -56,9 +56,9 @@ fn apply_of_3000_topics() {
     let topic = |n| format!("[topics.t{n}]\npartitions = 3\nconfig.'retention.ms' = '7d'\n");
     let file = turn.dir().join("topics.toml");
     std::fs::write(&file, String::from_iter((0..3000).map(topic))).expect("a folder");
-    let applied = cluster.ok(&format!("apply {} --yes", file.display())).took;
-    let checked = cluster.ok(&format!("apply {} --dry-run", file.display())).took;
-    assert_eq!(cluster.ok("topic list").text().lines().count(), 3001);
+    let applied = ok(&cluster, &format!("apply {} --yes", file.display())).took;
+    let checked = ok(&cluster, &format!("apply {} --dry-run", file.display())).took;
+    assert_eq!(ok(&cluster, "topic list").text().lines().count(), 3001);
     eprintln!("apply of 3,000 topics takes {applied:?}, and the check for drift {checked:?}");
     cluster.finish();
 }
@@ -69,7 +69,7 @@ fn a_drain_among_2000_partitions() {
     let cluster = Cluster::start(&turn, 3);
     cluster.create_topic("t", 2000, &[]);
     cluster.wait_healthy();
-    let took = cluster.ok("node drain n1 --wait").took;
+    let took = ok(&cluster, "node drain n1 --wait").took;
     assert!(!cluster.leaders("t").contains_key("n1"));
     eprintln!("a drain among 2,000 partitions takes {took:?}");
     cluster.finish();
@@ -114,7 +114,7 @@ fn an_overload_of_small_nodes() {
     let turn = Turn::alone("overload");
     let mut cluster = Cluster::start_with(&turn, 3, SMALL);
     cluster.create_topic("t", 12, &[]);
-    cluster.ok("queue create q --topic t");
+    ok(&cluster, "queue create q --topic t");
     // With the readers, that is nearly all that a node takes from one address.
     let _connections = Vec::from_iter((0..1950).map(|number| {
         let mut kafka = Kafka::to(&cluster.nodes[number % 3]);
@@ -136,9 +136,9 @@ fn an_overload_of_small_nodes() {
         }));
         let first_group = 500 * round as i64;
         commit_groups(&cluster, first_group..first_group + 500, 12, 1000);
-        cluster.ok("queue take q -n 1000");
-        cluster.ok("topic create passing --partitions 200");
-        cluster.ok("topic delete passing --yes");
+        ok(&cluster, "queue take q -n 1000");
+        ok(&cluster, "topic create passing --partitions 200");
+        ok(&cluster, "topic delete passing --yes");
         if round == ROUNDS / 2 {
             peak = highest_peak(&mut cluster);
             cluster.nodes[0].kill();

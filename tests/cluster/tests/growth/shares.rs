@@ -1,6 +1,6 @@
 //! New nodes take their share of the bytes, and a stopping node divides its leaderships.
 
-use super::fill;
+use super::{fill, ok};
 use dlog_cluster_tests::usage::Disk;
 use dlog_cluster_tests::{Cluster, Turn, wait};
 
@@ -29,7 +29,7 @@ pub fn grow(turn: &Turn, nodes: usize, partitions: u32, busy: u32) -> f64 {
     let mut cluster = Cluster::start(turn, 3);
     cluster.create_topic("t", partitions, &[]);
     fill(&cluster, 0..busy, 2_500_000);
-    cluster.ok("topic create a b c d e f --partitions 3");
+    ok(&cluster, "topic create a b c d e f --partitions 3");
     while cluster.nodes.len() < nodes {
         let added = cluster.add(turn.dir());
         cluster.nodes[added].wait_ready();
@@ -43,7 +43,7 @@ pub fn grow(turn: &Turn, nodes: usize, partitions: u32, busy: u32) -> f64 {
         if ratio <= 1.25 && is_at_rest { Ok(ratio) } else { Err(format!("{bytes:?}")) }
     });
     cluster.wait_healthy();
-    assert_eq!(cluster.ok("consume t").text().lines().count(), 2500 * busy as usize);
+    assert_eq!(ok(&cluster, "consume t").text().lines().count(), 2500 * busy as usize);
     cluster.finish();
     ratio
 }
