@@ -77,9 +77,7 @@ fn makes_a_cluster_of_one_a_cluster_of_three() {
         input.assert_exact(topic, &cluster.consume(topic, None));
     }
     // A start that keeps the flag is a start like any other, whoever of the listed answers.
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     cluster.wait_healthy();
     input.assert_exact("what all three give", &cluster.consume(TOPIC, None));
     cluster.finish();

@@ -124,9 +124,7 @@ mod slow {
 
         // The change has just begun: 11 partitions are more than change at the same time.
         alter(&cluster, "tiered compacted --replicas 3").ok();
-        cluster.nodes.iter_mut().for_each(Node::kill);
-        cluster.nodes.iter_mut().for_each(Node::start);
-        cluster.nodes.iter_mut().for_each(Node::wait_ready);
+        cluster.kill_and_start_all();
         await_sizes(&cluster, "compacted", &[3; 10]);
         alter(&cluster, "tiered compacted --replicas 3 --wait").ok();
         cluster.wait_healthy();

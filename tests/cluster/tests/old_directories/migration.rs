@@ -97,9 +97,7 @@ fn it_waits_for_every_member_until_that_is_removed_and_a_new_node_then_joins() {
     run(&cluster, "node remove n3 --force --timeout 60s");
     // The kill meets the migration at some step.
     cluster.nodes.truncate(2);
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     assert_eq!(level(&cluster), 10, "version 0.9 can still come back");
     let says = |node: &Node| node.stderr().contains("replicas and leaders may then move");
     assert!(cluster.nodes.iter().any(says));

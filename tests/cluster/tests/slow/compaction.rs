@@ -226,9 +226,7 @@ fn trim_and_retention_delete_inside_the_compacted_part() {
         log_start(&cluster).filter(|start| *start > 500)
     });
     cluster.dlog(["topic", "alter", topic.name, "--config", "retention.bytes="]).ok();
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     topic.write(&cluster, (1_900..2_100).map(|key| update(key, value())));
     topic.log_start = log_start(&cluster).expect("a number") as usize;
     assert!((501..3_800).contains(&topic.log_start), "128 KiB are kept: {}", topic.log_start);

@@ -42,9 +42,7 @@ fn old_records_leave_the_disks_and_every_reader_gets_them() {
     );
     input.assert_exact("the new replica", &cluster.consume(TOPIC, Some("n3")));
 
-    cluster.nodes.iter_mut().for_each(Node::kill);
-    cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.nodes.iter_mut().for_each(Node::wait_ready);
+    cluster.kill_and_start_all();
     input.assert_exact("after a crash of all nodes", &cluster.consume(TOPIC, None));
     assert_only_committed(&cluster, &committed);
     cluster.wait_healthy();
