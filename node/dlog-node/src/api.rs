@@ -1,5 +1,5 @@
-//! What a protocol may ask of a node. Functions check the [`Caller`](dlog_node_runtime::auth::Caller), pass the
-//! request to a shard, a log or the metadata group, and return errors as `ErrorDetail`.
+//! What a protocol may ask of a node. Functions check the caller's permissions, pass the request to
+//! a shard, a log or the metadata group, and return errors as `ErrorDetail`.
 
 pub mod admin;
 pub mod admission;

@@ -136,7 +136,8 @@ pub enum Answer {
         is_complete: bool,
     },
     /// To [`Request::Describe`], and to [`Request::Abort`]: there a state of
-    /// [`TransactionState::Committing`] or [`TransactionState::Committed`] says that nothing was aborted.
+    /// [`TransactionState::Committing`] or [`TransactionState::Committed`] says that nothing was
+    /// aborted.
     Described(Described),
     /// To [`Request::List`], and empty to [`Request::Forget`].
     Listed(Vec<Described>),

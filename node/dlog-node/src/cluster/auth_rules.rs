@@ -1,5 +1,5 @@
-//! Keeps the rules of [`Auth`](dlog_node_runtime::auth::Auth) up to date with the catalogue and with the folder
-//! of `--certs`.
+//! Updates the node's rules for logins and permissions when the catalogue or the folder of
+//! `--certs` changes.
 
 use crate::state::context::NodeContext;
 use std::sync::Arc;

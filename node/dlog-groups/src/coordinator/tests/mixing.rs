@@ -346,7 +346,7 @@ fn only_consumers_of_kafka_convert_a_group() {
     assert_eq!(
         world.call(next(&mut newcomer("c"))),
         Err(GroupError::ClassicProtocol),
-        "also after a failover"
+        "the new coordinator doesn't know the topics yet"
     );
 
     let Request::Join(plain) = Classic::new("x", false).join() else { unreachable!() };

@@ -65,7 +65,8 @@ pub async fn node_of(
 /// changes that its peers have told of.
 ///
 /// # Errors
-/// As [`CoordinatorContext::ask_group`], and `no_leader` if group 0 doesn't answer or this node is behind.
+/// As [`CoordinatorContext::ask_group`], and `no_leader` if group 0 doesn't answer or this node
+/// is behind.
 pub async fn catalogue_for(
     context: &CoordinatorContext,
     metadata: &Metadata,
